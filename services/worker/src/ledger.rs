@@ -1,5 +1,6 @@
 //! A file that records all attempts for verification in tests: one JSON line when an attempt starts and one when it
-//! ends. Each line is synced before the attempt continues.
+//! ends. Each line is written before the attempt continues, so it survives the death of the process. It is not synced: the
+//! syncs of many attempts would block the threads that renew the session.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -37,9 +38,7 @@ impl Ledger {
             "worker": lease.worker,
             "session": lease.session,
         });
-        let mut file = file.lock();
-        let written = file.write_all(format!("{line}\n").as_bytes()).and_then(|()| file.sync_data());
-        if let Err(error) = written {
+        if let Err(error) = file.lock().write_all(format!("{line}\n").as_bytes()) {
             tracing::error!(%error, "the ledger cannot be written");
         }
     }

@@ -71,6 +71,7 @@ async fn a_watch_of_an_ended_execution_sends_all_of_its_events() {
         type: foreach, items: 4000, parallel: 1000, collect: none, do: [ { id: a, type: task, kind: noop } ] } ] } }";
     dev.apply(loops).await;
     let done = dev.run("loops", json!({})).await;
+    assert_eq!(done["state"], "COMPLETED", "{done:#}");
     let watch = dev.http.get(dev.path(&format!("/executions/{}/watch", done["id"].as_str().unwrap())));
     let all = watch.send().await.unwrap().text().await.unwrap();
     let count =

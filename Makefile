@@ -90,4 +90,4 @@ clean: ## remove build output, caches and the data of the demo
 	cargo clean
 	rm -rf .cache data
 
-.PHONY: help demo test check guard build faults bench-peers scale simulate torture soak fuzz schemathesis model deny clean
+.PHONY: help demo demo-vm test check guard build faults bench-peers scale simulate torture soak fuzz schemathesis model deny clean

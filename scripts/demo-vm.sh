@@ -16,7 +16,7 @@ NOVA_URL=$(ready "$data/dev.out" "${pids[0]}")
 export NOVA_URL
 for host in host-1 host-2; do
   "$nova" serve machines --set name=$host --set "coordinators=[\"http://127.0.0.1:$((port + 10))\"]" --set "qemu=$qemu" \
-    --set "images=$data/images" --set "data=$data/$host" --set "object_store=$data/cluster/payloads" --set observe=127.0.0.1:0 \
+    --set "images=$data/images" --set "data=$data/$host" --set "object_store=$data/cluster/payloads" --set lease_ms=10000 --set observe=127.0.0.1:0 \
     >"$data/$host.out" 2>&1 & pids+=($!)
 done
 for _ in $(seq 100); do
@@ -46,4 +46,4 @@ if [ "$(grep '^count' "$data/console" | head -n -1)" = "$(seq -f 'count %g' $((c
 else
   echo "demo: the numbers are not complete" >&2; exit 1
 fi
-"$nova" vm delete count --yes
+"$nova" vm stop count

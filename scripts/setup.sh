@@ -3,7 +3,7 @@
 #   build  a C toolchain and the headers of OpenSSL, for librdkafka and zstd
 #   kafka  also Java and Maven, for Kafka
 #   test   also strace for the tests of data syncs, valgrind for instruction counts, buf for the protobuf files, PostgreSQL, MariaDB, and the
-#          tools of the fault tests: iproute2, nftables, xfsprogs, libfaketime and tcpdump; also QEMU
+#          tools of the fault tests: iproute2, nftables, xfsprogs, libfaketime and tcpdump; also QEMU and a guest
 #   deny   cargo-deny
 #   fuzz   cargo-fuzz
 #   schemathesis  Python, and schemathesis in a virtual environment
@@ -56,6 +56,7 @@ fi
 if [ "$need" = test ]; then
   # For virtual machines.
   "$(dirname "$0")/qemu.sh" >/dev/null
+  "$(dirname "$0")/linux-guest.sh" >/dev/null
   version=1.76.0
   place=${NOVA_CACHE:-$(cd "$(dirname "$0")/.." && pwd)/.cache}/buf
   if [ "$("$place/node_modules/.bin/buf" --version 2>/dev/null)" != "$version" ]; then

@@ -31,7 +31,8 @@ part "processes killed at each system call" "$torture" sweep --most "$sweep"
 part "recovery times: leader" "$torture" gaps --of leader --times $((5 * gaps))
 part "recovery times: other components" "$torture" gaps --of scheduler,worker,broker,power --times "$gaps"
 part "10,000 executions" make faults
-part "$moves migrations of a virtual machine" env NOVA_FAULTS_MACHINES="$moves" \
+part "$seeds simulations of virtual machines" env NOVA_MACHINE_SEEDS="$seeds" cargo test --locked -p nova-vm-lifecycle simulation
+part "$moves migrations of a virtual machine" env NOVA_FAULTS_SEED="${NOVA_FAULTS_SEED:-$RANDOM}" NOVA_FAULTS_MACHINES="$moves" \
   cargo test --locked -p nova-cli --test it -- --nocapture machines::faults
 part "$fleet machines leave a host" env NOVA_FAULTS_FLEET="$fleet" \
   cargo test --locked -p nova-cli --test it -- --nocapture machines::fleet

@@ -20,6 +20,7 @@ mod doctor;
 mod documents;
 mod error;
 mod exact;
+mod explain;
 mod files;
 mod graph;
 mod ids;
@@ -60,6 +61,9 @@ fn main() -> ExitCode {
     }
     if std::env::args_os().nth(1).is_some_and(|first| first == nova_executors::jq::EVALUATE) {
         return nova_executors::jq::evaluate();
+    }
+    if std::env::args_os().nth(1).is_some_and(|first| first == nova_machines::shim::ARGUMENT) {
+        return nova_machines::shim::main();
     }
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
@@ -123,6 +127,7 @@ async fn run(cli: Cli) -> Result<ExitCode, Failed> {
         Command::Worker(worker) => commands::worker(&rest()?, worker, format).await.map(done),
         Command::Trigger(trigger) => triggers::run(&rest()?, trigger, format).await.map(done),
         Command::Vm(vm) => vm::run(&rest()?, vm, format).await.map(done),
+        Command::Explain { subject } => explain::run(&rest()?, &subject, format).await.map(done),
         Command::Login(login) => access::login(&url, &namespace, login).await.map(done),
         Command::Logout => access::logout(&url).map(done),
         Command::Key(key) => access::key(&rest()?, key, format).await.map(done),

@@ -1,9 +1,11 @@
 //! `nova vm`.
 
+mod hosts;
+
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Duration;
 
-use futures::StreamExt;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -13,143 +15,201 @@ use crate::error::Failed;
 use crate::print::{self, text};
 use crate::rest::{Rest, segment};
 
-/// Number of machines that leave a host at the same time.
-const AT_ONCE: usize = 4;
 /// Interval between two looks at a machine that changes.
-const LOOK: Duration = Duration::from_millis(200);
+const LOOK: Duration = Duration::from_millis(100);
 
-fn path(name: &str, action: &str) -> Result<String, Failed> {
+/// The route of a machine.
+pub fn path(name: &str, action: &str) -> Result<String, Failed> {
     Ok(format!("/machines/{}{action}", segment(name)?))
+}
+
+/// A machine that a command acts on.
+struct Target<'a> {
+    rest: &'a Rest,
+    name: String,
+    format: Format,
 }
 
 /// `nova vm`.
 pub async fn run(rest: &Rest, vm: Vm, format: Format) -> Result<(), Failed> {
+    let target = |name| Target { rest, name, format };
     match vm {
         Vm::Create(create) => {
-            let (_, body) = rest.send(rest.request(Method::POST, "/machines").json(&request(&create))).await?;
-            println!("{} starts on {}", text(&body, "name"), text(&body, "host"));
+            rest.send(rest.request(Method::POST, "/machines").json(&request(&create)?)).await?;
+            target(create.machine.name).wait(has_started).await
         }
-        Vm::List => {
-            let body = rest.with_list(rest.get("/machines").await?, "machines")?;
-            let fields = ["name", "state", "host", "movingTo", "message"];
-            if !print::machine(&body, format)? {
-                print::list(
-                    &["name", "state", "host", "moving to", ""],
-                    print::rows(&body["machines"], &fields),
-                    format,
-                );
-            }
+        Vm::List => list(rest, format).await,
+        Vm::Show(machine) => show(&rest.get(&path(&machine.name, "")?).await?, format),
+        Vm::Console { machine, follow } => console(rest, &machine.name, follow).await,
+        Vm::Start(machine) | Vm::Resume(machine) => target(machine.name).act("/start", json!({}), has_started).await,
+        Vm::Stop(machine) => target(machine.name).act("/stop", json!({}), |it| it["state"] == "stopped").await,
+        Vm::Suspend(machine) => target(machine.name).act("/suspend", json!({}), |it| it["state"] == "suspended").await,
+        Vm::Snapshot { machine, snapshot, delete } => target(machine.name).snapshot(&snapshot, delete).await,
+        Vm::Restore { machine, snapshot, yes } => {
+            confirm(&format!("Discard what {} has written since the snapshot {snapshot}?", machine.name), yes)?;
+            target(machine.name).act("/restore", json!({ "snapshot": snapshot }), has_started).await
         }
-        Vm::Show(machine) => {
-            let body = rest.get(&path(&machine.name, "")?).await?;
-            if !print::machine(&body, format)? {
-                for field in ["name", "state", "wanted", "host", "movingTo", "generation", "message"] {
-                    if !body[field].is_null() {
-                        println!("{field:<11} {}", text(&body, field));
-                    }
-                }
-                println!("{:<11} {}", "hardware", body["hardware"]);
-            }
+        Vm::Clone { machine, snapshot, copy } => {
+            target(machine.name).post("/clone", json!({ "name": copy, "snapshot": snapshot })).await?;
+            target(copy).wait(has_started).await
         }
-        Vm::Console { machine, follow } => console(rest, &machine.name, follow).await?,
-        Vm::Start(machine) => act(rest, &machine.name, "start").await?,
-        Vm::Stop(machine) => act(rest, &machine.name, "stop").await?,
-        Vm::Migrate { machine, to } => {
-            let host = migrate(rest, &machine.name, &json!({ "to": to })).await?;
-            println!("{} runs on {host}", machine.name);
+        Vm::Resize { machine, memory, cpus, disks } => {
+            let (it, disks) = (target(machine.name), BTreeMap::from_iter(disks));
+            let resized = it.post("/resize", json!({ "memory": memory, "cpus": cpus, "disks": disks })).await?;
+            it.say(&resized, "has its new size at the next start")
+        }
+        Vm::Migrate { machine, cancel: true, .. } => target(machine.name).delete("/migrate", "stays where it is").await,
+        Vm::Migrate { machine, to, .. } => {
+            let it = target(machine.name);
+            let before = it.post("/migrate", json!({ "to": to })).await?;
+            it.wait(|now| now["host"] != before["host"] && has_started(now)).await
         }
         Vm::Delete { machine, yes } => {
-            confirm(&format!("Switch off and delete {}?", machine.name), yes)?;
-            rest.send(rest.request(Method::DELETE, &path(&machine.name, "")?)).await?;
-            println!("{} is deleted; its disks stay", machine.name);
+            confirm(&format!("Switch off {}, and delete it with its own disks and its snapshots?", machine.name), yes)?;
+            target(machine.name).delete("", "is being deleted").await
         }
-        Vm::Hosts => {
-            let body = rest.with_list(rest.get("/machine-hosts").await?, "hosts")?;
-            let fields = ["name", "machines", "used", "memory", "open", "platform"];
-            if !print::machine(&body, format)? {
-                let headings = ["name", "machines", "used MiB", "of MiB", "open", "platform"];
-                print::list(&headings, print::rows(&body["hosts"], &fields), format);
+        Vm::Hosts => hosts::list(rest, format).await,
+        Vm::Drain(drain) => hosts::drain(rest, &drain, format).await,
+        Vm::RemoveHost { host } => hosts::remove(rest, &host).await,
+    }
+}
+
+/// It may already have switched itself off.
+fn has_started(machine: &Value) -> bool {
+    machine["state"] == "running" || machine["state"] == "stopped"
+}
+
+/// What a machine does, as the rest of a sentence that begins with its name.
+pub fn condition(machine: &Value) -> String {
+    let [state, host, waiting, to] = ["state", "host", "waitingFor", "movingTo"].map(|field| text(machine, field));
+    match &*state {
+        _ if !waiting.is_empty() => format!("waits for a host: {waiting}"),
+        _ if !to.is_empty() => format!("moves from {host} to {to}"),
+        "running" => format!("runs on {host}"),
+        "failed" => "has failed".into(),
+        state => format!("is {state}"),
+    }
+}
+
+impl Target<'_> {
+    async fn post(&self, action: &str, body: Value) -> Result<Value, Failed> {
+        Ok(self.rest.send(self.rest.request(Method::POST, &path(&self.name, action)?).json(&body)).await?.1)
+    }
+
+    async fn delete(&self, part: &str, result: &str) -> Result<(), Failed> {
+        self.say(&self.rest.send(self.rest.request(Method::DELETE, &path(&self.name, part)?)).await?.1, result)
+    }
+
+    fn say(&self, machine: &Value, result: &str) -> Result<(), Failed> {
+        if !print::machine(machine, self.format)? {
+            println!("{} {result}", self.name);
+        }
+        Ok(())
+    }
+
+    async fn act(&self, action: &str, body: Value, is_done: fn(&Value) -> bool) -> Result<(), Failed> {
+        self.post(action, body).await?;
+        self.wait(is_done).await
+    }
+
+    /// Waits until the machine has settled, and fails unless it has done what was asked.
+    async fn settled(&self, is_done: impl Fn(&Value) -> bool) -> Result<Value, Failed> {
+        loop {
+            let now = self.rest.get(&path(&self.name, "")?).await?;
+            let is_busy = now["state"] == "pending" || now["moving"] == true || now["saving"] == true;
+            if is_done(&now) {
+                return Ok(now);
             }
+            if !is_busy || now["waitingFor"].is_string() {
+                let why = now["message"].as_str().map(|why| format!(": {why}")).unwrap_or_default();
+                let still = if now["state"] == "running" { " still" } else { "" };
+                return Err(Failed::Refused(format!("{}{still} {}{why}", self.name, condition(&now))));
+            }
+            tokio::time::sleep(LOOK).await;
         }
-        Vm::Drain { host, is_off, undo } => drain(rest, &host, is_off, undo).await?,
+    }
+
+    async fn wait(&self, is_done: impl Fn(&Value) -> bool) -> Result<(), Failed> {
+        let machine = self.settled(is_done).await?;
+        self.say(&machine, &condition(&machine))
+    }
+
+    async fn snapshot(&self, name: &str, delete: bool) -> Result<(), Failed> {
+        if delete {
+            return self
+                .delete(&format!("/snapshots/{}", segment(name)?), &format!("no longer has the snapshot {name}"))
+                .await;
+        }
+        self.post("/snapshots", json!({ "snapshot": name })).await?;
+        let has = |it: &Value| it["snapshots"].as_array().into_iter().flatten().any(|it| it["name"] == name);
+        self.say(&self.settled(has).await?, &format!("has the snapshot {name}"))
+    }
+}
+
+fn request(create: &CreateVm) -> Result<Value, Failed> {
+    let mut request = json!(create);
+    let [affinity, apart, spread] =
+        [&create.affinity, &create.anti_affinity, &create.spread].map(|it| it.as_deref().unwrap_or(""));
+    let labels = BTreeMap::from_iter(create.labels.clone());
+    request["placement"] = json!({ "labels": labels, "affinity": affinity, "antiAffinity": apart, "spread": spread });
+    if let Some(file) = &create.cloud_init {
+        let not_text = |_| Failed::Usage(format!("{} is not UTF-8: save it as UTF-8", file.display()));
+        let text = String::from_utf8(crate::files::read(file)?).map_err(not_text)?;
+        // Scripts do not run with the line ends of Windows.
+        request["cloudInit"] = text.replace("\r\n", "\n").into();
+    }
+    Ok(request)
+}
+
+/// All machines of the namespace.
+pub async fn all(rest: &Rest) -> Result<Vec<Value>, Failed> {
+    let (mut machines, mut next) = (Vec::new(), Some(String::new()));
+    while let Some(after) = next {
+        let (_, page) = rest.send(rest.request(Method::GET, "/machines").query(&[("after", after)])).await?;
+        let page = rest.with_list(page, "machines")?;
+        machines.extend(page["machines"].as_array().into_iter().flatten().cloned());
+        next = page["next"].as_str().map(str::to_owned);
+    }
+    Ok(machines)
+}
+
+async fn list(rest: &Rest, format: Format) -> Result<(), Failed> {
+    let body = json!({ "machines": all(rest).await? });
+    if !print::machine(&body, format)? {
+        let rows = print::rows(&body["machines"], &["name", "state", "host", "movingTo", "message"]);
+        print::list(&["name", "state", "host", "moving to", "note"], rows, format);
     }
     Ok(())
 }
 
-fn request(create: &CreateVm) -> Value {
-    let raw = |image: &str| [".raw", ".img"].iter().any(|ending| image.ends_with(ending));
-    let disk = |image: &String| json!({ "image": image, "format": if raw(image) { "raw" } else { "qcow2" } });
-    json!({
-        "name": create.machine.name,
-        "host": create.host,
-        "memory": create.memory,
-        "cpus": create.cpus,
-        "disks": create.disks.iter().map(disk).collect::<Vec<_>>(),
-        "kernel": create.kernel.as_deref().unwrap_or_default(),
-        "initrd": create.initrd.as_deref().unwrap_or_default(),
-        "commandLine": create.command_line.as_deref().unwrap_or_default(),
-        "network": create.network,
-    })
-}
-
-async fn act(rest: &Rest, name: &str, action: &str) -> Result<(), Failed> {
-    let (_, body) = rest.send(rest.request(Method::POST, &path(name, &format!("/{action}"))?)).await?;
-    println!("{name}: {action} accepted; {} on {}", text(&body, "state"), text(&body, "host"));
+fn show(machine: &Value, format: Format) -> Result<(), Failed> {
+    if print::machine(machine, format)? {
+        return Ok(());
+    }
+    let ports = machine["ports"].as_object().into_iter().flatten();
+    let ports: Vec<_> = ports.map(|(port, address)| format!("{port} at {}", print::inline(address))).collect();
+    let field = |name| (name, text(machine, name));
+    print::fields(&[
+        field("name"),
+        field("state"),
+        field("wanted"),
+        field("host"),
+        ("moving to", text(machine, "movingTo")),
+        ("bytes left", text(machine, "remainingBytes")),
+        ("waits", text(machine, "waitingFor")),
+        field("message"),
+        field("execution"),
+        ("ports", ports.join(", ")),
+        field("hardware"),
+    ]);
+    let snapshots =
+        (["snapshot", "at", "with memory"], print::rows(&machine["snapshots"], &["name", "at", "hasMemory"]));
+    let events = (["at", "event", "detail"], print::rows(&machine["events"], &["at", "type", "detail"]));
+    for (headings, rows) in [snapshots, events].into_iter().filter(|(_, rows)| !rows.is_empty()) {
+        println!();
+        print::table(&headings, rows);
+    }
     Ok(())
-}
-
-/// Moves a machine, and returns its new host.
-async fn migrate(rest: &Rest, name: &str, how: &Value) -> Result<String, Failed> {
-    let (_, begun) = rest.send(rest.request(Method::POST, &path(name, "/migrate")?).json(how)).await?;
-    if begun["movingTo"].is_null() {
-        return Ok(text(&begun, "host"));
-    }
-    loop {
-        let now = rest.get(&path(name, "")?).await?;
-        if now["movingTo"].is_null() {
-            return match now["host"] == begun["movingTo"] {
-                true => Ok(text(&now, "host")),
-                false => {
-                    Err(Failed::Refused(format!("{name} stays on {}: {}", text(&now, "host"), text(&now, "message"))))
-                }
-            };
-        }
-        tokio::time::sleep(LOOK).await;
-    }
-}
-
-async fn drain(rest: &Rest, host: &str, is_off: bool, undo: bool) -> Result<(), Failed> {
-    let request = rest.request(Method::POST, &format!("/machine-hosts/{}", segment(host)?));
-    rest.send(request.json(&json!({ "open": undo }))).await?;
-    if undo {
-        println!("{host} takes machines again");
-        return Ok(());
-    }
-    let all = rest.with_list(rest.get("/machines").await?, "machines")?;
-    let here = all["machines"].as_array().into_iter().flatten();
-    let here: Vec<_> = here.filter(|it| it["host"] == host && (is_off || it["wanted"] == "running")).collect();
-    let (mut moved, mut left) = (0, Vec::new());
-    let how = json!({ "sourceIsOff": is_off });
-    let moving = here.iter().map(|machine| {
-        let (name, how) = (text(machine, "name"), &how);
-        async move { (migrate(rest, &name, how).await, name) }
-    });
-    let mut moving = futures::stream::iter(moving).buffer_unordered(AT_ONCE);
-    while let Some((result, name)) = moving.next().await {
-        match result {
-            Ok(to) => {
-                moved += 1;
-                println!("{name} {} on {to}", if is_off { "starts" } else { "runs" });
-            }
-            Err(error @ Failed::Unreachable(_)) => return Err(error),
-            Err(error) => left.push(format!("{name}: {error}")),
-        }
-    }
-    if left.is_empty() {
-        println!("{host} has no machines of this namespace any more; {moved} have moved");
-        return Ok(());
-    }
-    Err(Failed::Refused(format!("{moved} machines have moved, and {} stay:\n  {}", left.len(), left.join("\n  "))))
 }
 
 async fn console(rest: &Rest, name: &str, follow: bool) -> Result<(), Failed> {

@@ -5,6 +5,7 @@
 //! that a repeat is harmless.
 
 pub mod load;
+pub mod machines;
 pub mod records;
 pub mod secrets;
 pub mod settings;

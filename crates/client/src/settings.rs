@@ -68,7 +68,12 @@ impl Settings {
     }
 
     async fn read(&self, after_revision: Option<u64>) -> Result<(), ClientError> {
-        let request = v1::GetSettingsRequest { kinds: self.kinds.clone(), after_revision, wait_ms: WAIT_MS };
+        let request = v1::GetSettingsRequest {
+            kinds: self.kinds.clone(),
+            after_revision,
+            wait_ms: WAIT_MS,
+            ..Default::default()
+        };
         let limit = Duration::from_millis(WAIT_MS) + PATIENCE;
         let asked = Instant::now();
         let asking = self.coordinators.call_slow(limit, Repeat::Read, |mut member| {

@@ -100,7 +100,12 @@ pub enum EntryBody {
         replaces: Option<Bytes>,
     },
     /// Deletes a setting.
-    DeleteSetting(SettingName),
+    DeleteSetting {
+        /// The setting.
+        name: SettingName,
+        /// The value that it must have.
+        replaces: Option<Bytes>,
+    },
     /// Deletes a namespace that is not in use.
     DeleteNamespace(Box<str>),
     /// Continues from a state whose later entries may be lost: it was restored from a backup, or the end of its log is

@@ -95,6 +95,11 @@ pub trait Executor: Send + Sync {
         false
     }
 
+    /// Whether the argument is stored in the cluster, so that it must not contain secrets.
+    fn stores_argument(&self) -> bool {
+        false
+    }
+
     /// Runs an attempt and returns its output as JSON. After `stop` is cancelled, the executor must cause no more
     /// external effects, and must return soon.
     ///

@@ -1,128 +1,115 @@
-//! What a host must do next with a machine.
+//! The record of a host, and its lease.
+//!
+//! ```text
+//! renewal sent ──── 40 %: no migrations ──── 70 %: machines pause ──── 100 %: they are killed
+//!      └─ stored ─ seen by the controller ──────────────────────────────────── 120 % + 1 s: the host is lost
+//! ```
+//! Both sides measure with their own monotonic clock. The loss replaces exactly the record that the controller has seen, so a
+//! renewal and a loss exclude each other.
 
-use crate::machine::{Machine, Seen, State, Wanted};
+use std::collections::BTreeMap;
 
-/// What a host owes a machine, according to its record.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Duty {
-    /// Nothing of it may exist here.
-    Nothing,
-    /// It runs here.
-    Run,
-    /// It is sent to the target of this migration at this address.
-    Send(u64, String),
-    /// It has left, and stands still until the migration is committed or aborted.
-    Hold,
-    /// It is received in this migration.
-    Receive(u64),
+use nova_placement::Offer;
+use serde::{Deserialize, Serialize};
+
+/// Time that a killed process may need to end, in milliseconds.
+const KILL_MS: u64 = 1_000;
+
+/// A host of machines.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Host {
+    /// Its name.
+    pub name: String,
+    /// Identifies its data directory, so that two hosts cannot have the same name.
+    pub identity: String,
+    /// What it offers.
+    pub offer: Offer,
+    /// Number of its lease. It grows when the host returns after its loss.
+    pub epoch: u64,
+    /// Number of renewals.
+    pub renewals: u64,
+    /// Duration of its lease, in milliseconds.
+    pub lease_ms: u64,
+    /// Whether its lease has expired.
+    pub lost: bool,
+    /// Whether an operator has confirmed that it is off.
+    pub off: bool,
+    /// Number of its drain, while it is drained.
+    pub drain: Option<u64>,
+    /// Whether it is short of processors or memory.
+    pub pressure: bool,
+    /// Whether machines leave it if it is much fuller than another host.
+    pub balance: bool,
+    /// Sent and remaining bytes of its outgoing migrations, by the id of the machine.
+    pub progress: BTreeMap<String, (u64, u64)>,
 }
 
-/// What exists of a machine on a host.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Local {
-    /// No process.
-    Absent,
-    /// It stands still, and can continue: it has just started, or has arrived in this migration.
-    Ready(Option<u64>),
-    /// It runs.
-    Runs,
-    /// It runs while its memory is sent.
-    Sends,
-    /// It stands still while the last part of its memory is sent.
-    Finishes,
-    /// Its memory was sent, and it stands still.
-    Left,
-    /// It waits for the memory of this migration at this address. The address is empty if it was not told to listen.
-    Listens(u64, String),
-}
+impl Host {
+    /// Renews the lease, or takes a new one if it has expired.
+    pub fn renew(&mut self) {
+        self.epoch += u64::from(self.lost);
+        (self.lost, self.off) = (false, false);
+        self.renewals += 1;
+    }
 
-/// The next step of a host.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Step {
-    /// Wait for a change.
-    Wait,
-    /// Start a process, which stands still at first.
-    Start,
-    /// Let the machine continue.
-    Continue,
-    /// Start a process that receives this migration.
-    Listen(u64),
-    /// Send the memory to this address.
-    Send(String),
-    /// Stop sending. The machine goes on here.
-    StopSending,
-    /// End the process.
-    Kill,
-    /// Report this.
-    Report(Seen),
-    /// Remove the record.
-    Forget,
-}
-
-impl Machine {
-    /// What a host owes this machine.
+    /// Whether all fenced processes under a lease are certainly gone. An old record is enough to say yes.
     #[must_use]
-    pub fn duty(&self, host: &str) -> Duty {
-        if self.wanted != Wanted::Running {
-            return Duty::Nothing;
-        }
-        match &self.migration {
-            Some(migration) if self.host == host => match &migration.address {
-                _ if migration.left || !migration.lost.is_empty() => Duty::Hold,
-                Some(address) => Duty::Send(migration.number, address.clone()),
-                None => Duty::Run,
-            },
-            Some(migration) if migration.to == host => Duty::Receive(migration.number),
-            None if self.host == host => Duty::Run,
-            _ => Duty::Nothing,
-        }
+    pub fn has_lost(&self, epoch: u64) -> bool {
+        epoch < self.epoch || (epoch == self.epoch && self.lost)
+    }
+
+    /// Why it takes no machines.
+    #[must_use]
+    pub fn closed(&self) -> Option<&'static str> {
+        let reasons = [
+            (self.lost, "it is lost"),
+            (self.drain.is_some(), "it is drained"),
+            (self.pressure, "it is short of processors or memory"),
+        ];
+        reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))
     }
 }
 
-/// The next step of a host, from the record that it knows and what exists there.
-#[must_use]
-pub fn next(machine: &Machine, host: &str, local: &Local) -> Step {
-    let is_own = machine.host == host;
-    match (machine.duty(host), local) {
-        (Duty::Nothing, Local::Absent) if is_own && machine.wanted == Wanted::Deleted => Step::Forget,
-        (Duty::Nothing, Local::Absent) if is_own && machine.state == State::Pending => Step::Report(Seen::Ended(None)),
-        (Duty::Nothing | Duty::Hold, Local::Absent) => Step::Wait,
-        (Duty::Nothing, _) => Step::Kill,
-        (Duty::Run, Local::Absent) => Step::Start,
-        // A machine that has left continues only here, after the migration was aborted on record.
-        (Duty::Run, Local::Ready(_) | Local::Left) => Step::Continue,
-        (Duty::Run, Local::Runs) if machine.state != State::Running => Step::Report(Seen::Runs),
-        (Duty::Run, Local::Runs) => Step::Wait,
-        (Duty::Run, Local::Sends | Local::Finishes) => Step::StopSending,
-        // The migration was aborted, or never completed.
-        (Duty::Run, Local::Listens(..)) => Step::Kill,
-        (Duty::Send(_, address), Local::Runs) => Step::Send(address),
-        (Duty::Send(..), Local::Sends | Local::Finishes) => Step::Wait,
-        // The target reports first. So the machine stands still for two changes of the record, and not for three.
-        (Duty::Send(..), Local::Left) if !machine.migration.as_ref().is_some_and(|it| it.arrived) => Step::Wait,
-        (Duty::Send(number, _), Local::Left) => Step::Report(Seen::Left(number)),
-        (Duty::Send(number, _), _) => {
-            Step::Report(Seen::Broken(number, "the machine does not run at its source".into()))
-        }
-        (Duty::Hold, _) => Step::Wait,
-        // The memory was sent to a process that is gone, so only the source has it.
-        (Duty::Receive(number), Local::Absent) if machine.migration.as_ref().is_some_and(|it| it.address.is_some()) => {
-            Step::Report(Seen::Broken(number, format!("the copy of the machine on {host} is lost")))
-        }
-        (Duty::Receive(number), Local::Absent) => Step::Listen(number),
-        (Duty::Receive(number), Local::Listens(of, address)) if *of == number && !address.is_empty() => {
-            match machine.migration.as_ref().and_then(|it| it.address.as_ref()) {
-                Some(known) if known == address => Step::Wait,
-                _ => Step::Report(Seen::Listens(number, address.clone())),
+/// When a host acts without a further renewal, in milliseconds of its own clock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeaseTimes {
+    /// Epoch of the lease.
+    pub epoch: u64,
+    /// It stops sending machines, because they would stand still without a commit.
+    pub short_at: u64,
+    /// It pauses its fenced machines.
+    pub pause_at: u64,
+    /// It kills them.
+    pub kill_at: u64,
+}
+
+impl LeaseTimes {
+    /// The times after a renewal that was sent at `sent_at`, and was stored.
+    #[must_use]
+    pub fn of(host: &Host, sent_at: u64) -> Self {
+        let after = |percent: u64| sent_at + host.lease_ms * percent / 100;
+        Self { epoch: host.epoch, short_at: after(40), pause_at: after(70), kill_at: after(100) }
+    }
+}
+
+/// Finds the hosts whose lease has expired.
+#[derive(Clone, Debug, Default)]
+pub struct Expiry {
+    /// The last epoch and renewal of each host, and when they were first seen.
+    seen: BTreeMap<String, ((u64, u64), u64)>,
+}
+
+impl Expiry {
+    /// Whether this record may be replaced by one that says that the host is lost.
+    pub fn is_due(&mut self, host: &Host, now_ms: u64) -> bool {
+        let renewal = (host.epoch, host.renewals);
+        match self.seen.get(&host.name) {
+            Some(&(known, since)) if known == renewal => !host.lost && now_ms - since > host.lease_ms * 6 / 5 + KILL_MS,
+            _ => {
+                self.seen.insert(host.name.clone(), (renewal, now_ms));
+                false
             }
         }
-        (Duty::Receive(number), Local::Ready(Some(of))) if *of == number => {
-            if machine.migration.as_ref().is_some_and(|it| it.arrived) {
-                Step::Wait
-            } else {
-                Step::Report(Seen::Arrived(number))
-            }
-        }
-        (Duty::Receive(_), _) => Step::Kill,
     }
 }

@@ -1,6 +1,6 @@
 //! Decides what happens to virtual machines.
 //!
-//! Owns: the record of a machine, which all services share; who may run it; the steps of a migration; the choice of a host.
+//! Owns: the record of a machine, which all services share; who may run it; the steps of a migration; when machines move.
 //! Must not know: QEMU, where records are stored, time.
 //!
 //! ```text
@@ -10,13 +10,22 @@
 //! ```
 //! Records only change by comparing and replacing, so *committed* and *aborted* exclude each other. A host continues a machine
 //! only after one of them was recorded in its favour.
+//!
+//! Three parties change a record: users (`request`), hosts (`report`, after a `step`), and the controller (`fleet`).
 
+mod fleet;
 mod host;
 mod machine;
-mod placement;
+mod report;
+mod request;
 mod spec;
+mod step;
 
-pub use host::{Duty, Local, Step, next};
-pub use machine::{Machine, Migration, Refused, Seen, State, Wanted};
-pub use placement::{Host, NoHost, place};
-pub use spec::{Disk, DiskFormat, Network, Spec};
+pub use fleet::{Change, Departure, Fleet, Key};
+pub use host::{Expiry, Host, LeaseTimes};
+pub use machine::{CHECKPOINT, Cause, Event, Job, Machine, Migration, Purpose, Request, Saved, State, Wanted};
+pub use nova_placement::{NoHost, Offer, Refusal, Resources, Rules};
+pub use report::Seen;
+pub use request::{Refused, Size};
+pub use spec::{Disk, DiskFormat, HostLoss, Migrate, Network, STORE, Spec, Storage};
+pub use step::{Duty, Holder, Phase, Process, Step, next};

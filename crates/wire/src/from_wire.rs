@@ -295,7 +295,10 @@ pub fn entry_body_from_wire(body: v1::EntryBody) -> Result<EntryBody, WireError>
             let setting = it.setting.ok_or_else(|| missing("setting"))?;
             EntryBody::PutSetting { setting: setting_from_wire(setting), only_new: it.only_new, replaces: it.replaces }
         }
-        Kind::DeleteSetting(it) => EntryBody::DeleteSetting((it.kind.into(), it.namespace.into(), it.name.into())),
+        Kind::DeleteSetting(it) => EntryBody::DeleteSetting {
+            name: (it.kind.into(), it.namespace.into(), it.name.into()),
+            replaces: it.replaces,
+        },
         Kind::DeleteNamespace(name) => EntryBody::DeleteNamespace(name.into()),
         Kind::Recover(it) => EntryBody::Recover { new_bus: it.new_bus },
         Kind::RaiseLevel(it) => EntryBody::RaiseLevel { to: it.to },

@@ -109,7 +109,7 @@ pub(crate) async fn follow(app: App) {
                 tracing::warn!(why = problem.title, "executions are not erased yet, trying again within an hour");
             }
             if now_ms().saturating_sub(erasure.at_ms) > FORGOTTEN_MS {
-                let delete = v1::DeleteSetting { kind: KIND.into(), namespace, name };
+                let delete = v1::DeleteSetting { kind: KIND.into(), namespace, name, replaces: None };
                 let asking = app.coordinators.call(PATIENCE, Repeat::Harmless, |mut member| {
                     let delete = delete.clone();
                     async move { member.delete_setting(delete).await }

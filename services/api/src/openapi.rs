@@ -15,7 +15,7 @@ use crate::handlers::{
     bulk, cluster, executions, file, keys, kinds, log, namespaces, payload, rerun, secrets, signals, submit, suspend,
     watch, workflows,
 };
-use crate::machines;
+use crate::machines::{handlers as machines, hosts};
 use crate::routes;
 
 #[derive(OpenApi)]
@@ -52,13 +52,23 @@ use crate::routes;
         machines::create,
         machines::list,
         machines::get,
-        machines::delete,
+        machines::placement,
         machines::console,
         machines::start,
         machines::stop,
+        machines::suspend,
+        machines::delete,
         machines::migrate,
-        machines::hosts,
-        machines::set_host,
+        machines::cancel_migration,
+        machines::snapshot,
+        machines::delete_snapshot,
+        machines::restore,
+        machines::clone,
+        machines::resize,
+        hosts::list,
+        hosts::drain,
+        hosts::set,
+        hosts::delete,
         approvals::list,
         approvals::get,
         approvals::answer,

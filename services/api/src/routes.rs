@@ -11,7 +11,7 @@ use crate::handlers::{
     bulk, cluster, executions, file, keys, kinds, log, namespaces, payload, rerun, secrets, signals, submit, suspend,
     watch, workflows,
 };
-use crate::machines;
+use crate::machines::{handlers as machines, hosts};
 use crate::openapi;
 use crate::problem::Problem;
 use crate::webhooks;
@@ -49,13 +49,23 @@ pub(crate) fn api() -> Routes {
         .post("/machines", InNamespace(May::MachinesWrite), machines::create)
         .get("/machines", InNamespace(May::MachinesRead), machines::list)
         .get("/machines/{name}", InNamespace(May::MachinesRead), machines::get)
-        .delete("/machines/{name}", InNamespace(May::MachinesWrite), machines::delete)
+        .get("/machines/{name}/placement", InNamespace(May::MachinesRead), machines::placement)
         .get("/machines/{name}/console", InNamespace(May::MachinesRead), machines::console)
         .post("/machines/{name}/start", InNamespace(May::MachinesControl), machines::start)
         .post("/machines/{name}/stop", InNamespace(May::MachinesControl), machines::stop)
+        .post("/machines/{name}/suspend", InNamespace(May::MachinesControl), machines::suspend)
+        .delete("/machines/{name}", InNamespace(May::MachinesWrite), machines::delete)
         .post("/machines/{name}/migrate", InNamespace(May::MachinesControl), machines::migrate)
-        .get("/machine-hosts", InCluster(May::WorkersRead), machines::hosts)
-        .post("/machine-hosts/{name}", InCluster(May::WorkersDrain), machines::set_host)
+        .delete("/machines/{name}/migrate", InNamespace(May::MachinesControl), machines::cancel_migration)
+        .post("/machines/{name}/snapshots", InNamespace(May::MachinesControl), machines::snapshot)
+        .delete("/machines/{name}/snapshots/{id}", InNamespace(May::MachinesWrite), machines::delete_snapshot)
+        .post("/machines/{name}/restore", InNamespace(May::MachinesWrite), machines::restore)
+        .post("/machines/{name}/clone", InNamespace(May::MachinesWrite), machines::clone)
+        .post("/machines/{name}/resize", InNamespace(May::MachinesWrite), machines::resize)
+        .get("/machine-hosts", InCluster(May::WorkersRead), hosts::list)
+        .post("/machine-hosts/{name}", InCluster(May::WorkersDrain), hosts::set)
+        .delete("/machine-hosts/{name}", InCluster(May::WorkersDrain), hosts::delete)
+        .get("/machine-hosts/{name}/drain", InCluster(May::WorkersDrain), hosts::drain)
         .post("/triggers", InNamespace(May::TriggersWrite), cluster::put_trigger)
         .get("/triggers", InNamespace(May::TriggersRead), cluster::triggers)
         .get("/triggers/{id}", InNamespace(May::TriggersRead), cluster::trigger)

@@ -16,7 +16,6 @@ use axum::http::{HeaderValue, StatusCode, header};
 use nova_bus::{BusError, SharedBus, Topic};
 use nova_client::Coordinators;
 use nova_client::load::{self, Marks};
-use nova_client::records::Records;
 use nova_client::secrets::Secrets;
 use nova_history::{History, HistoryError, Ingester};
 use nova_host::ConnectionTimeouts;
@@ -187,8 +186,7 @@ impl Api {
             access,
             secrets,
             erasures: Erasures::new(coordinators.clone()),
-            machines: Records::new(machines::MACHINES, coordinators.clone()),
-            machine_hosts: Records::new(machines::HOSTS, coordinators.clone()),
+            machines: machines::Machines::new(&coordinators),
             payloads: Payloads::open(&config.object_store)?.with_keys(keys, config.encryption.payloads),
             load,
             admission: Admission::new(Limits {
@@ -207,6 +205,7 @@ impl Api {
         });
         tokio::spawn(stop.clone().run_until_cancelled_owned(names::run(Arc::clone(&app))));
         tokio::spawn(stop.clone().run_until_cancelled_owned(erasures::follow(Arc::clone(&app))));
+        tokio::spawn(stop.clone().run_until_cancelled_owned(machines::run(Arc::clone(&app))));
         if app.payloads.is_open() {
             tokio::spawn(stop.clone().run_until_cancelled_owned(payloads::sweep(Arc::clone(&app))));
         }

@@ -10,7 +10,6 @@ use nova_access::ANY_NAMESPACE;
 use nova_bus::SharedBus;
 use nova_client::Coordinators;
 use nova_client::load::Load;
-use nova_client::records::Records;
 use nova_client::secrets::Secrets;
 use nova_engine::ids::ExecutionId;
 use nova_history::{History, Ingester};
@@ -22,6 +21,7 @@ use crate::admission::Admission;
 use crate::audit::Audit;
 use crate::config::Config;
 use crate::erasures::Erasures;
+use crate::machines::Machines;
 use crate::metrics::Submissions;
 use crate::problem::Problem;
 use crate::replies::Replies;
@@ -42,8 +42,7 @@ pub(crate) struct Shared {
     pub audit: Option<Audit>,
     pub secrets: Secrets,
     pub erasures: Erasures,
-    pub machines: Records,
-    pub machine_hosts: Records,
+    pub machines: Machines,
     pub bus: SharedBus,
     pub coordinators: Coordinators,
     pub load: Load,

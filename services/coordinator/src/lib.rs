@@ -15,6 +15,7 @@ pub mod backup;
 mod clock;
 mod clocks;
 mod config;
+mod feed;
 mod founding;
 pub mod joining;
 mod level;

@@ -14,17 +14,24 @@ use parking_lot::{RwLock, RwLockReadGuard};
 use prost::Message;
 use tokio::sync::watch;
 
+use crate::feed::{self, Feed};
 use crate::level;
 
 /// The applied state, for its readers.
 pub(crate) struct View {
     state: RwLock<State>,
     changed: watch::Sender<u64>,
+    /// It changes with the catalogue, under the lock of the state. So that lock is always taken first.
+    pub feed: watch::Sender<Feed>,
 }
 
 impl View {
     pub(crate) fn new(shards: u16) -> Self {
-        Self { state: RwLock::new(State::new(Config { shards })), changed: watch::Sender::new(0) }
+        Self {
+            state: RwLock::new(State::new(Config { shards })),
+            changed: watch::Sender::new(0),
+            feed: watch::Sender::default(),
+        }
     }
 
     /// Returns the state for a short read, because applying entries waits until the guard is dropped.
@@ -90,7 +97,11 @@ impl StateMachine for EngineMachine {
         let mut verdicts = Vec::with_capacity(bodies.len());
         for body in bodies {
             let entry = Entry { now: TimeMs(entry.now_ms), index: command.index, term: command.term, body };
+            let (revision, old) = (state.catalogue.revision, feed::value(&state, &entry));
             verdicts.push(nova_wire::verdict_to_wire(&state.apply(&entry)));
+            if state.catalogue.revision != revision {
+                self.view.feed.send_modify(|feed| feed.record(&state, &entry, old));
+            }
         }
         drop(state);
         self.seconds.record(begun.elapsed().as_secs_f64());
@@ -121,7 +132,9 @@ impl StateMachine for EngineMachine {
             let (found, own) = (state.config.shards, self.view.read().config.shards);
             return Err(ApplyError(format!("the cluster was made with {found} shards, and the config says {own}")));
         }
-        *self.view.state.write() = state;
+        let mut current = self.view.state.write();
+        self.view.feed.send_replace(Feed::after(state.catalogue.revision));
+        *current = state;
         Ok(())
     }
 }

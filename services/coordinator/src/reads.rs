@@ -91,16 +91,6 @@ pub(crate) fn workflow_info(workflow: &nova_engine::state::WorkflowVersion) -> v
     }
 }
 
-/// Settings of these kinds, or all of them if the list is empty.
-pub(crate) fn settings(state: &State, kinds: &[String]) -> v1::GetSettingsResponse {
-    let all = state.catalogue.settings.0.iter();
-    let wanted = all.filter(|((kind, ..), _)| kinds.is_empty() || kinds.iter().any(|wanted| **wanted == **kind));
-    v1::GetSettingsResponse {
-        revision: state.catalogue.revision,
-        settings: wanted.map(|(name, value)| nova_wire::setting_to_wire(name, value)).collect(),
-    }
-}
-
 /// Namespaces, newest versions of workflows, triggers.
 pub(crate) fn catalogue(state: &State) -> v1::GetCatalogueResponse {
     let namespace = |record: &nova_engine::state::NamespaceRecord| v1::Namespace {

@@ -21,6 +21,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::feed::Feed;
 use crate::machine::{EngineMachine, View};
 use crate::proposer::{NoVerdict, Proposer};
 use crate::sessions::Sessions;
@@ -89,23 +90,24 @@ impl Service {
         self.put(kind).await
     }
 
-    /// Waits for a revision of the catalogue after the given one, for at most `wait_ms`.
-    async fn newer_catalogue(&self, after: Option<u64>, wait_ms: u64) -> Result<(), Status> {
+    /// Waits until `has_news` finds a change of the catalogue after the given revision, for at most `wait_ms`.
+    async fn news(
+        &self,
+        after: Option<u64>,
+        wait_ms: u64,
+        has_news: impl Fn(&Feed, u64) -> bool,
+    ) -> Result<(), Status> {
         self.barrier().await?;
-        let mut changes = self.view.changes();
-        let wait = Duration::from_millis(wait_ms.min(CATALOGUE_WAIT_MS));
-        let newer = async {
-            loop {
-                changes.borrow_and_update();
-                let revision = self.view.read().catalogue.revision;
-                if after.is_none_or(|after| revision > after) || changes.changed().await.is_err() {
-                    return;
-                }
-            }
-        };
+        let Some(mut after) = after else { return Ok(()) };
+        let mut feed = self.view.feed.subscribe();
+        let newer = feed.wait_for(|feed| {
+            let found = has_news(feed, after);
+            after = after.max(feed.revision());
+            found
+        });
         tokio::select! {
-            () = newer => Ok(()),
-            () = tokio::time::sleep(wait), if after.is_some() => Ok(()),
+            _ = newer => Ok(()),
+            () = tokio::time::sleep(Duration::from_millis(wait_ms.min(CATALOGUE_WAIT_MS))) => Ok(()),
             () = self.stop.cancelled() => Err(Status::unavailable("the member stops")),
         }
     }
@@ -379,7 +381,7 @@ impl Coordinator for Service {
         request: Request<v1::GetCatalogueRequest>,
     ) -> Result<Response<v1::GetCatalogueResponse>, Status> {
         let request = request.into_inner();
-        self.newer_catalogue(request.after_revision, request.wait_ms).await?;
+        self.news(request.after_revision, request.wait_ms, |feed, after| feed.other > after).await?;
         Ok(Response::new(reads::catalogue(&self.view.read())))
     }
 
@@ -396,8 +398,9 @@ impl Coordinator for Service {
         request: Request<v1::GetSettingsRequest>,
     ) -> Result<Response<v1::GetSettingsResponse>, Status> {
         let request = request.into_inner();
-        self.newer_catalogue(request.after_revision, request.wait_ms).await?;
-        Ok(Response::new(reads::settings(&self.view.read(), &request.kinds)))
+        self.news(request.after_revision, request.wait_ms, |feed, after| feed.has_news(after, &request)).await?;
+        let state = self.view.read();
+        Ok(Response::new(self.view.feed.borrow().answer(&state, &request)))
     }
 
     async fn delete_namespace(

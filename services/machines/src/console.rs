@@ -1,20 +1,19 @@
 //! Stores the output of consoles, so that it can be read from everywhere.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nova_payloads::{Owner, Payloads, StoreError};
 use tokio::io::{AsyncReadExt, AsyncSeekExt};
 use tokio::sync::Mutex;
 
-use crate::machine::{CONSOLE, EPOCH, INCOMING};
+use crate::process::{CONSOLE, INSTANCE};
 
 /// Interval between two looks at new output.
 const EVERY: Duration = Duration::from_millis(500);
 /// The same for a machine that writes all the time, because each part is an object of its own.
 const BUSY: Duration = Duration::from_secs(2);
-/// Time that the source of a migration has to store its last output, before that of the target follows.
-const AFTER_ARRIVAL: Duration = Duration::from_secs(1);
 /// Largest part that is stored at once, in bytes.
 const PART: u64 = 1 << 20;
 
@@ -25,7 +24,9 @@ const STORED: &str = "console.stored";
 pub(crate) struct Console {
     payloads: Payloads,
     namespace: String,
-    id: u128,
+    id: [u8; 16],
+    /// Whether the former host may still store output, which readers must get first.
+    is_held: AtomicBool,
     dir: PathBuf,
     place: Mutex<Place>,
 }
@@ -60,9 +61,28 @@ fn number(file: &Path) -> u64 {
 }
 
 impl Console {
-    pub(crate) fn new(payloads: Payloads, namespace: &str, id: u128, dir: &Path) -> Self {
+    pub(crate) fn new(payloads: Payloads, namespace: &str, id: [u8; 16], dir: &Path) -> Self {
         let place = Place::read(&std::fs::read_to_string(dir.join(STORED)).unwrap_or_default());
-        Self { payloads, namespace: namespace.to_owned(), id, dir: dir.to_owned(), place: Mutex::new(place) }
+        Self {
+            payloads,
+            namespace: namespace.to_owned(),
+            id,
+            dir: dir.to_owned(),
+            place: Mutex::new(place),
+            is_held: true.into(),
+        }
+    }
+
+    pub(crate) fn hold(&self, is_held: bool) {
+        self.is_held.store(is_held, Ordering::Relaxed);
+    }
+
+    /// Deletes the output of all hosts.
+    pub(crate) async fn remove(&self) {
+        self.finish().await;
+        if let Err(error) = self.payloads.delete_all(&self.namespace, &self.id).await {
+            tracing::warn!(%error, "the console of a deleted machine stays in the object store");
+        }
     }
 
     /// Stores what the machine writes, without end. A machine that moves continues at its new host.
@@ -72,11 +92,8 @@ impl Console {
         }
         let mut pause = EVERY;
         loop {
-            if self.dir.join(INCOMING).exists() {
-                while self.dir.join(INCOMING).exists() {
-                    tokio::time::sleep(EVERY).await;
-                }
-                tokio::time::sleep(AFTER_ARRIVAL).await;
+            while self.is_held.load(Ordering::Relaxed) {
+                tokio::time::sleep(EVERY / 5).await;
             }
             match self.store().await {
                 Ok(PART) => {}
@@ -109,8 +126,8 @@ impl Console {
 
     /// Stores the next part. Returns its length, which is 0 if there is none. It can be interrupted at any time.
     async fn store(&self) -> Result<u64, StoreError> {
-        let epoch = number(&self.dir.join(EPOCH));
-        if epoch == 0 {
+        let instance = number(&self.dir.join(INSTANCE));
+        if instance == 0 {
             // The machine is just starting.
             return Ok(0);
         }
@@ -130,13 +147,13 @@ impl Console {
             Some((_, name)) => name.clone(),
             None => {
                 let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis());
-                let name = format!("{epoch:08x}-{now:012x}-{:012x}", place.stored);
+                let name = format!("{instance:08x}-{now:012x}-{:012x}", place.stored);
                 place.part = Some((length, name.clone()));
                 self.keep(&place);
                 name
             }
         };
-        let owner = Owner { namespace: &self.namespace, execution: &self.id.to_be_bytes() };
+        let owner = Owner { namespace: &self.namespace, execution: &self.id };
         self.payloads.write_log(owner, &name, part.into()).await?;
         *place = Place { stored: place.stored + length, part: None };
         self.keep(&place);
@@ -159,9 +176,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = dir.path().join("store").display().to_string();
         let payloads = Payloads::open(&store).unwrap();
-        std::fs::write(dir.path().join(EPOCH), "1").unwrap();
+        std::fs::write(dir.path().join(INSTANCE), "1").unwrap();
         std::fs::write(dir.path().join(CONSOLE), "one\n").unwrap();
-        let console = || Console::new(payloads.clone(), "default", 1, dir.path());
+        let console = || Console::new(payloads.clone(), "default", [1; 16], dir.path());
         assert_eq!(console().store().await.unwrap(), 4);
         let stored = std::fs::read_to_string(dir.path().join(STORED)).unwrap();
         assert_eq!(stored, "4");
@@ -169,7 +186,7 @@ mod tests {
         // The service ends after it has stored a part, and before it knows that.
         let interrupted = console();
         assert_eq!(interrupted.store().await.unwrap(), 4);
-        let owner = Owner { namespace: "default", execution: &1_u128.to_be_bytes() };
+        let owner = Owner { namespace: "default", execution: &[1; 16] };
         let (_, last) = payloads.read_log(owner, "").await.unwrap();
         std::fs::write(dir.path().join(STORED), format!("4 4 {}", last.unwrap())).unwrap();
         std::fs::write(dir.path().join(CONSOLE), "one\ntwo\nthree\n").unwrap();

@@ -8,111 +8,129 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use bytes::Bytes;
 use nova_client::Coordinators;
-use nova_client::records::{Key, Never, RecordError, Records};
-use nova_executors::vm::argument;
+use nova_client::machines::console_id;
+use nova_client::records::{Key, RecordError, Records};
+use nova_executors::vm::{Argument, argument, result};
 use nova_executors::{Executor, Failure, Task};
 use nova_payloads::{Owner, Payloads};
-use nova_vm_lifecycle::{Host, Machine, Spec, State, Wanted, place};
-use serde_json::json;
+use nova_vm_lifecycle::{Machine, State, Wanted};
 use tokio_util::sync::CancellationToken;
 
-/// Length of the console in the output, in bytes.
-const CONSOLE: usize = 64 << 10;
-/// Interval between two looks at the console.
+/// Length of the end of the console in which the result is searched, in bytes.
+const CONSOLE: usize = 1 << 20;
+/// Interval between two looks at the machine and its console.
 const LOOK: Duration = Duration::from_millis(500);
-/// Longest wait for the end of an earlier machine.
-const GONE: Duration = Duration::from_secs(20);
+/// Longest wait for the last output from a host that the machine has left.
+const HANDOVER: Duration = Duration::from_secs(10);
 
 /// Runs tasks of the kind `vm`.
 pub(crate) struct Machines {
-    machines: Records,
-    hosts: Records,
+    coordinators: Coordinators,
     payloads: Payloads,
 }
 
 impl Machines {
     pub(crate) fn new(coordinators: &Coordinators, payloads: Payloads) -> Self {
-        let records = |kind| Records::new(kind, coordinators.clone());
-        Self { machines: records("machine"), hosts: records("machine-host"), payloads }
+        Self { coordinators: coordinators.clone(), payloads }
     }
+}
 
+/// The end of a console, as far as it was read.
+#[derive(Default)]
+struct Console {
+    bytes: Vec<u8>,
+    after: String,
+}
+
+struct Attempt<'a> {
+    task: &'a Task,
+    argument: Argument,
+    key: Key,
+    records: Records<Machine>,
+    payloads: &'a Payloads,
+}
+
+impl Attempt<'_> {
     /// Creates the machine, unless an earlier attempt has done that.
-    async fn create(&self, key: &Key, spec: &Spec) -> Result<(), Failure> {
-        let begun = Instant::now();
+    async fn create(&self) -> Result<(), RecordError> {
         loop {
-            self.hosts.refresh().await.map_err(unavailable)?;
-            self.machines.refresh().await.map_err(unavailable)?;
-            match self.machines.get::<Machine>(key) {
+            self.records.refresh().await?;
+            match self.records.get(&self.key) {
+                Some(machine) if machine.wanted != Wanted::Deleted => return Ok(()),
                 // An earlier attempt has failed, and its machine is about to disappear.
-                Some(machine) if machine.wanted == Wanted::Deleted && begun.elapsed() < GONE => {
-                    tokio::time::sleep(LOOK).await;
-                    continue;
-                }
-                Some(_) => return Ok(()),
-                None => {}
-            }
-            let hosts: Vec<Host> = self.hosts.all().into_iter().map(|(_, host)| host).collect();
-            let machines: Vec<Machine> = self.machines.all().into_iter().map(|(_, machine)| machine).collect();
-            let host = place(spec, None, &hosts, &machines);
-            let host = host.map_err(|why| Failure::retryable("vm.no_host", why.to_string()))?;
-            let machine = Machine::new(format!("{:032x}", rand::random::<u128>()), spec.clone(), host.name.clone());
-            match self.machines.put(key, &machine, true).await {
-                Ok(()) | Err(RecordError::Busy) => return Ok(()),
-                Err(error) => return Err(unavailable(error)),
-            }
-        }
-    }
-
-    async fn console(&self, namespace: &str, machine: &Machine) -> Result<String, Failure> {
-        let id = u128::from_str_radix(&machine.id, 16).unwrap_or(0).to_be_bytes();
-        let owner = Owner { namespace, execution: &id };
-        let (mut all, mut after) = (Vec::new(), String::new());
-        while self.payloads.is_open() {
-            let (parts, next) = self.payloads.read_log(owner, &after).await.map_err(unavailable)?;
-            parts.iter().for_each(|part| all.extend_from_slice(part));
-            all.drain(..all.len().saturating_sub(CONSOLE));
-            let Some(next) = next else { break };
-            after = next;
-        }
-        Ok(String::from_utf8_lossy(&all).into_owned())
-    }
-
-    /// Waits for the end of the machine, or for the text. Returns the output.
-    async fn wait(&self, key: &Key, until: Option<&str>) -> Result<Bytes, Failure> {
-        loop {
-            self.machines.refresh().await.map_err(unavailable)?;
-            let machine: Option<Machine> = self.machines.get(key);
-            let deleted = || Failure::permanent("vm.failed", "somebody has deleted the machine");
-            let machine = machine.filter(|machine| machine.wanted != Wanted::Deleted).ok_or_else(deleted)?;
-            match machine.state {
-                State::Failed => {
-                    return Err(Failure::retryable("vm.failed", format!("{}: {}", machine.host, machine.message)));
-                }
-                State::Stopped => return Ok(output(&self.console(&key.0, &machine).await?, &machine)),
-                State::Pending | State::Running => {}
-            }
-            if let Some(text) = until {
-                let console = self.console(&key.0, &machine).await?;
-                if console.contains(text) {
-                    return Ok(output(&console, &machine));
+                Some(_) => {}
+                None => {
+                    let new =
+                        Machine::new(format!("{:032x}", rand::random::<u128>()), self.argument.spec.clone(), None);
+                    let (execution, task) = (self.task.execution.to_string(), self.task.idempotency_key.to_string());
+                    self.records.swap(&self.key, None, Some(Machine { execution, task, ..new })).await?;
                 }
             }
             tokio::time::sleep(LOOK).await;
         }
     }
 
-    async fn delete(&self, key: &Key) {
-        let deleted = |machine: &Machine| Ok::<_, Never>(machine.want(Wanted::Deleted).ok());
-        if let Err(error) = self.machines.change(key, deleted).await
-            && !matches!(error, RecordError::Missing)
-        {
-            tracing::warn!(machine = key.1, %error, "the machine of a task is not deleted");
+    /// Reads further output, until it says that the machine has done its work. Returns whether it does.
+    async fn read(&self, machine: &Machine, console: &mut Console) -> Result<bool, Failure> {
+        let owner = Owner { namespace: &self.key.0, execution: &console_id(machine) };
+        while let (parts, Some(next)) = self.payloads.read_log(owner, &console.after).await.map_err(unavailable)? {
+            console.bytes.drain(..console.bytes.len().saturating_sub(CONSOLE));
+            console.bytes.extend(parts.concat());
+            console.after = next;
+            if self.argument.is_done(&String::from_utf8_lossy(&console.bytes)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn wait(&self) -> Result<Bytes, Failure> {
+        self.create().await.map_err(unavailable)?;
+        let (mut console, mut stopped) = (Console::default(), None);
+        loop {
+            let machine = self.records.get(&self.key).filter(|machine| machine.wanted != Wanted::Deleted);
+            let machine = machine.ok_or_else(|| Failure::permanent("vm.failed", "somebody has deleted the machine"))?;
+            let has_ended = match machine.state {
+                State::Failed if machine.host.is_empty() => {
+                    return Err(Failure::retryable("vm.no_host", &machine.message));
+                }
+                State::Failed => {
+                    return Err(Failure::retryable("vm.failed", format!("{}: {}", machine.host, machine.message)));
+                }
+                State::Stopped => {
+                    machine.left_behind.is_empty() || stopped.get_or_insert_with(Instant::now).elapsed() > HANDOVER
+                }
+                State::Pending | State::Running | State::Suspended => false,
+            };
+            if has_ended {
+                // A former host may have stored a part that belongs before those that were read.
+                console = Console::default();
+            }
+            let is_done = self.read(&machine, &mut console).await? || !machine.ports.is_empty();
+            if has_ended && !is_done && (self.argument.until.is_some() || self.argument.until_port.is_some()) {
+                return Err(Failure::retryable(
+                    "vm.failed",
+                    "the machine was switched off before its condition was met",
+                ));
+            }
+            if is_done || has_ended {
+                return result(&String::from_utf8_lossy(&console.bytes), &machine.host);
+            }
+            tokio::time::sleep(LOOK).await;
         }
     }
-}
 
-fn output(console: &str, machine: &Machine) -> Bytes {
-    json!({ "console": console, "host": machine.host }).to_string().into()
+    async fn delete(&self) {
+        let deleting = async {
+            self.records.refresh().await?;
+            self.records.change(&self.key, |machine| machine.want(Wanted::Deleted)).await
+        };
+        if let Err(error) = deleting.await
+            && !matches!(error, RecordError::Missing)
+        {
+            tracing::warn!(machine = self.key.1, %error, "the machine of a task stays until its execution ends");
+        }
+    }
 }
 
 fn unavailable(error: impl std::fmt::Display) -> Failure {
@@ -129,28 +147,31 @@ impl Executor for Machines {
         true
     }
 
+    fn stores_argument(&self) -> bool {
+        true
+    }
+
     async fn run(&self, task: &Task, stop: &CancellationToken) -> Result<Bytes, Failure> {
-        let (spec, until) = argument(task)?;
+        let argument = argument(task)?;
+        if !self.payloads.is_open() {
+            return Err(unavailable("the result of a machine is in its console, which needs the setting object_store"));
+        }
         // The same for all attempts, and a valid name.
-        let name: String = task
-            .idempotency_key
-            .to_lowercase()
-            .chars()
-            .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
-            .collect();
+        let name = task.idempotency_key.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         let key = (task.namespace.to_string(), format!("task-{}", name.trim_matches('-')));
-        let running = async {
-            self.create(&key, &spec).await?;
-            self.wait(&key, until.as_deref()).await
-        };
+        let records = Records::mentioning(self.coordinators.clone(), &task.idempotency_key);
+        let attempt = Attempt { task, argument, key, records, payloads: &self.payloads };
         let result = tokio::select! {
-            result = running => result,
-            () = stop.cancelled() => Err(Failure::permanent("cancelled", "the attempt was stopped")),
+            biased;
+            _ = stop.run_until_cancelled(attempt.records.follow()) => {
+                Err(Failure::permanent("cancelled", "the attempt was stopped"))
+            }
+            result = attempt.wait() => result,
         };
         // Another attempt continues with the machine if only this worker leaves or has a problem.
         let is_handed_over = task.handed_over.as_ref().is_some_and(CancellationToken::is_cancelled);
-        if !is_handed_over && !matches!(&result, Err(failure) if failure.code == "vm.unavailable") {
-            self.delete(&key).await;
+        if !matches!(&result, Err(failure) if is_handed_over || failure.code == "vm.unavailable") {
+            attempt.delete().await;
         }
         result
     }

@@ -34,6 +34,18 @@ struct RunningAttempt {
     since: Instant,
 }
 
+/// The report about an attempt that another worker continues. A task that is declined uses none of its attempts.
+fn hand_over(finished: Finished, lease: v1::LeaseRef) -> Finished {
+    use v1::command::Kind;
+    match &finished.kind {
+        Kind::Result(v1::TaskResult { outcome: Some(v1::task_result::Outcome::Completed(_)), .. }) => finished,
+        _ => {
+            let declined = v1::Declined { lease: Some(lease), reason: "the worker leaves".into() };
+            Finished { kind: Kind::Declined(declined), ..finished }
+        }
+    }
+}
+
 impl Running {
     pub(crate) fn new(finished: mpsc::Sender<Finished>) -> Self {
         Self { attempts: BTreeMap::new(), told: VecDeque::new(), finished }
@@ -71,6 +83,9 @@ impl Running {
     /// The report about an attempt that has ended.
     pub(crate) fn ended(&mut self, finished: Finished) -> Finished {
         match self.attempts.remove(&finished.token) {
+            Some(it) if it.handed_over.as_ref().is_some_and(CancellationToken::is_cancelled) => {
+                hand_over(finished, it.lease)
+            }
             Some(it) if it.revoked => Finished { kind: stopped(it.lease), ..finished },
             _ => finished,
         }

@@ -18,7 +18,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 pub use matching::{Matching, Targets};
 pub use signal::Signal;
-pub use vm::{CreateVm, Vm};
+pub use vm::{CreateVm, DrainHost, Vm};
 
 use crate::terminal::one_line;
 
@@ -235,6 +235,12 @@ pub enum Command {
     /// Create, move and control virtual machines.
     #[command(subcommand)]
     Vm(Vm),
+    /// Say what an execution or a virtual machine waits for.
+    #[command(after_help = "Examples:\n  nova explain 0003019a2b3c4d5e\n  nova explain vm/web")]
+    Explain {
+        /// Id of an execution or its first digits, or `vm/` and the name of a machine.
+        subject: String,
+    },
     /// Store an API key for later commands. It is read from the terminal or from standard input.
     #[command(
         after_help = "Examples:\n  nova --url https://nova.example login\n  nova login < key.txt\n\nThe variable NOVA_TOKEN takes precedence over the stored key."

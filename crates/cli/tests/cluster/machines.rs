@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::{PATIENCE, nova};
 
 const BUILD: &str = "{ apiVersion: nova/v1, kind: Workflow, metadata: { name: build }, spec: { \
-    do: [ { id: machine, type: vm, with: { memory: 8, kernel: hundred }, retry: { only: [worker.lost], maxAttempts: 9 } } ], output: '${ nodes.machine.output.console }' } }";
+    do: [ { id: machine, type: vm, with: { memory: 8, kernel: counter }, retry: { only: [worker.lost], maxAttempts: 9 } } ], output: '${ nodes.machine.output.console }' } }";
 
 const BRIEF: &str = "{ apiVersion: nova/v1, kind: Workflow, metadata: { name: brief }, spec: { \
     do: [ { id: a, type: task, kind: sleep, with: { ms: 300 } } ], output: '${ input.n }' } }";
@@ -27,7 +27,7 @@ async fn a_worker_and_a_host_leave_with_machines_and_tasks_while_the_leader_dies
     let rest = cluster.rest().clone();
     let dir = cluster.dir().path().to_owned();
     std::fs::create_dir(dir.join("images")).unwrap();
-    Guest::Counter(100).build(&dir.join("images/hundred")).unwrap();
+    Guest::Counter(0).build(&dir.join("images/counter")).unwrap();
     let settings = ["memory=100".to_owned(), format!("object_store={}", dir.join("payloads").display())];
     let mut hosts = Vec::new();
     for name in ["a", "b"] {
@@ -61,12 +61,30 @@ async fn a_worker_and_a_host_leave_with_machines_and_tasks_while_the_leader_dies
     drained.unwrap_or_else(|error| panic!("{}", error.chain()));
     assert!(left.unwrap().is_some_and(|status| status.success()), "the worker has closed its session");
     assert_eq!(hosts[0].copies().len(), 0);
+    assert_eq!(
+        hosts[1].copies().len(),
+        MACHINES,
+        "the worker has left without waiting for its machines, or ending them"
+    );
 
-    let console: String = (1..=100).map(|count| format!("count {count}\n")).collect();
+    // They count until they are switched off, which completes their tasks.
+    let names = cli.run(["vm", "list"]).await.unwrap();
+    for name in names.split_whitespace().filter(|word| word.starts_with("task-")) {
+        until("its output", PATIENCE, async || {
+            let console = cli.run(["vm", "console", name]).await.map_err(|error| error.chain())?;
+            if console.contains("count 9\n") { Ok(()) } else { Err(console) }
+        })
+        .await
+        .unwrap();
+        // The worker may delete it before the command has seen it stopped.
+        let _ = cli.run(["vm", "stop", name]).await;
+    }
+    let counts: String = (1..=20_000).map(|count| format!("count {count}\n")).collect();
     for build in builds {
         let ended = rest.wait(&build.id, PATIENCE).await.unwrap();
         assert_eq!((&*ended.state, ended.error), ("COMPLETED", None));
-        assert_eq!(ended.output, Some(json!(console)));
+        let console = ended.output.as_ref().and_then(Value::as_str).unwrap();
+        assert!(console.contains("count 9\n") && counts.starts_with(console), "{console}");
     }
     for (n, task) in tasks.iter().enumerate() {
         let ended = rest.wait(&task.id, PATIENCE).await.unwrap();

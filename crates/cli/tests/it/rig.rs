@@ -60,7 +60,8 @@ impl Dev {
     }
 
     fn start_as(dir: TempDir, options: DevOptions) -> Self {
-        let nova = Nova::at(env!("CARGO_BIN_EXE_nova")).unwrap();
+        // Measurements use a release build.
+        let nova = Nova::at(std::env::var("NOVA_BIN").unwrap_or(env!("CARGO_BIN_EXE_nova").into())).unwrap();
         let options = DevOptions { ledger: true, ..options };
         let kept = Dir::kept(dir.path()).unwrap();
         let cluster = wait(async || DevCluster::start_in(&nova, &options, kept).await);

@@ -109,9 +109,10 @@ impl Decider<'_> {
             EntryBody::PutSetting { setting, only_new, replaces } => {
                 self.put_setting(setting, *only_new, replaces.as_ref())
             }
-            EntryBody::DeleteSetting(name) => {
-                if !self.state.catalogue.settings.0.contains_key(name) {
-                    return refuse(Refusal::NotFound);
+            EntryBody::DeleteSetting { name, replaces } => {
+                let Some(known) = self.state.catalogue.settings.0.get(name) else { return refuse(Refusal::NotFound) };
+                if replaces.as_ref().is_some_and(|replaces| replaces != known) {
+                    return refuse(Refusal::Exists);
                 }
                 self.say(Event::SettingDeleted(name.clone()));
                 Ok(())
@@ -158,6 +159,8 @@ impl Decider<'_> {
             known if replaces.is_some() && known != replaces => return refuse(Refusal::Exists),
             Some(_) if only_new => return refuse(Refusal::Exists),
             Some(same) if *same == setting.value => return Ok(()),
+            // Renewals of leases are frequent, and need no sum of all settings.
+            Some(known) if known.len() >= setting.value.len() => {}
             known => {
                 let others = settings.values().map(Bytes::len).sum::<usize>() - known.map_or(0, Bytes::len);
                 let is_full = others + setting.value.len() > limits::SETTINGS_BYTES;
@@ -183,6 +186,8 @@ impl Decider<'_> {
             "it has open executions"
         } else if catalogue.triggers.keys().any(|(namespace, _)| **namespace == *name) {
             "it has triggers"
+        } else if catalogue.settings.0.keys().any(|(kind, namespace, _)| &**kind == "machine" && **namespace == *name) {
+            "it has virtual machines"
         } else if !workflows.all(|(_, versions)| deleted(versions)) {
             "it has workflows"
         } else {

@@ -40,6 +40,7 @@ struct Resolving {
     secrets: Arc<dyn Secrets>,
 }
 
+#[deny(clippy::missing_trait_methods)] // A default would hide the answer of the inner executor.
 impl Executor for Resolving {
     fn kinds(&self) -> Vec<&'static str> {
         self.inner.kinds()
@@ -47,6 +48,14 @@ impl Executor for Resolving {
 
     fn writes_log(&self) -> bool {
         self.inner.writes_log()
+    }
+
+    fn hands_over(&self) -> bool {
+        self.inner.hands_over()
+    }
+
+    fn stores_argument(&self) -> bool {
+        self.inner.stores_argument()
     }
 
     /// This is not an `async fn`, so that an argument without secrets costs only the check of its first byte.
@@ -71,6 +80,10 @@ impl Executor for Resolving {
 
 impl Resolving {
     async fn resolved(&self, task: &Task, stop: &CancellationToken) -> Result<Bytes, Failure> {
+        if self.stores_argument() {
+            let why = format!("{}: the argument cannot contain secrets, because it is stored unencrypted", task.kind);
+            return Err(Failure::permanent("task.bad_argument", why));
+        }
         let argument = Argument::read(&task.with)?;
         let mut secrets = BTreeMap::new();
         for place in &argument.secrets {

@@ -1,5 +1,5 @@
 /* A virtual machine that writes record n to sector n of its first disk, 20 times a second, and then prints "count n". When it starts again, it
- * continues behind the last record. DIRTY is the number of MiB that it rewrites each time. Without a disk, it only counts. */
+ * continues behind the last record. DIRTY is the number of MiB in which it changes every page each time. Without a disk, it only counts. */
 
 #ifndef DIRTY
 #define DIRTY 0
@@ -112,7 +112,7 @@ void run(void) {
   while (disk && (transfer(0, next), record[0] == next)) next++;
   for (;; next++) {
     __asm__ volatile("hlt");
-    for (u32 i = 0; i < (u32)DIRTY << 18; i++) ((volatile u32 *)0x400000)[i] = next + i;
+    for (u32 i = 0; i < (u32)DIRTY << 18; i += 1024) ((volatile u32 *)0x400000)[i] = next + i;
     if (disk) {
       for (u32 i = 0; i < 128; i++) record[i] = next;
       transfer(1, next);

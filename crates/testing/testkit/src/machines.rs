@@ -33,6 +33,8 @@ pub enum Guest {
     /// It writes record n to sector n of its first disk before it prints n. It also rewrites this number of MiB each time, in
     /// addition to 8 MiB that it needs.
     Writer(u32),
+    /// Linux instead, with an `initrd` beside the kernel. It needs 128 MiB, and runs its user data as a script.
+    Linux,
 }
 
 impl Guest {
@@ -44,6 +46,11 @@ impl Guest {
         let (source, define) = match self {
             Self::Counter(limit) => ("examples/machines/counter.s", format!("-Wa,--defsym,LIMIT={limit}")),
             Self::Writer(dirty) => ("crates/testing/testkit/guests/writer.c", format!("-DDIRTY={dirty}")),
+            Self::Linux => {
+                let built = PathBuf::from(run(&mut Command::new(root().join("scripts/linux-guest.sh")))?);
+                let copy = |name, to: &Path| run(Command::new("cp").arg(built.join(name)).arg(to)).map(drop);
+                return copy("vmlinuz", kernel).and(copy("initrd", &kernel.with_file_name("initrd")));
+            }
         };
         let flags = "-m32 -O1 -ffreestanding -fno-pic -fno-stack-protector -fno-asynchronous-unwind-tables -mno-sse -nostdlib \
                      -static -no-pie -Wl,-e,start,-Ttext=0x100000,--section-start=.note=0x180000,--build-id=none";
@@ -79,6 +86,7 @@ impl MachineHost {
             format!("coordinators={coordinators:?}"),
             format!("qemu={}", run(&mut Command::new(root().join("scripts/qemu.sh")))?),
             format!("images={}", dir.join("images").display()),
+            "cpus=1000".into(),
             format!("data={}", data.display()),
             format!("observe=127.0.0.1:{port}"),
         ];
@@ -110,7 +118,7 @@ impl MachineHost {
     #[must_use]
     pub fn machines(&self) -> Vec<PathBuf> {
         let entries = std::fs::read_dir(&self.data).into_iter().flatten().filter_map(std::result::Result::ok);
-        entries.map(|entry| entry.path()).filter(|path| path.is_dir()).collect()
+        entries.map(|entry| entry.path()).filter(|path| path.is_dir() && !path.ends_with("disks")).collect()
     }
 
     /// The QEMU processes of its machines.
@@ -121,12 +129,9 @@ impl MachineHost {
         pids.filter(|pid| Path::new("/proc").join(pid.as_raw_nonzero().to_string()).join("exe").exists()).collect()
     }
 
-    /// Sends a signal to the QEMU processes of its machines.
-    pub fn signal(&self, signal: Signal) {
-        // A process may have ended by itself.
-        for pid in self.copies() {
-            let _ = kill_process(pid, signal);
-        }
+    /// Sends a signal to the QEMU processes of its machines, and returns those that had not ended by themselves.
+    pub fn signal(&self, signal: Signal) -> Vec<Pid> {
+        self.copies().into_iter().filter(|pid| kill_process(*pid, signal).is_ok()).collect()
     }
 }
 

@@ -2038,6 +2038,9 @@ pub struct DeleteSetting {
     pub namespace: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
+    /// refused unless the setting has this value
+    #[prost(bytes = "bytes", optional, tag = "4")]
+    pub replaces: ::core::option::Option<::prost::bytes::Bytes>,
 }
 /// The first entry after a state was restored from a backup, or after a log that may have lost its last entries. The
 /// numbers assigned in lost entries are unknown: new ones skip a large range, sessions end, and shards have no owner.
@@ -2241,6 +2244,12 @@ pub struct GetSettingsRequest {
     pub after_revision: ::core::option::Option<u64>,
     #[prost(uint64, tag = "3")]
     pub wait_ms: u64,
+    /// the revision that the caller has
+    #[prost(uint64, optional, tag = "4")]
+    pub changes_since: ::core::option::Option<u64>,
+    /// only settings whose value contains this text
+    #[prost(string, tag = "5")]
+    pub containing: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetSettingsResponse {
@@ -2250,6 +2259,12 @@ pub struct GetSettingsResponse {
     /// sorted by kind, namespace and name
     #[prost(message, repeated, tag = "2")]
     pub settings: ::prost::alloc::vec::Vec<Setting>,
+    /// those after `changes_since`; otherwise, the answer has all settings
+    #[prost(bool, tag = "3")]
+    pub only_changes: bool,
+    /// without values; also those that no longer contain the text
+    #[prost(message, repeated, tag = "4")]
+    pub removed: ::prost::alloc::vec::Vec<Setting>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteNamespaceRequest {

@@ -184,7 +184,7 @@ pub(crate) async fn revoke(
     if let Some(grant) = key.grants.iter().find(|grant| !identity.may(Permission::KeysWrite, &grant.namespace)) {
         return Err(forbidden(&identity, Permission::KeysWrite, &grant.namespace));
     }
-    let delete = v1::DeleteSetting { kind: KIND.into(), namespace: String::new(), name: id };
+    let delete = v1::DeleteSetting { kind: KIND.into(), namespace: String::new(), name: id, replaces: None };
     let asking = app.coordinators.call(PATIENCE, Repeat::Never, |mut member| {
         let delete = delete.clone();
         async move { member.delete_setting(delete).await }

@@ -132,7 +132,7 @@ pub(crate) async fn delete(
     Namespace(namespace): Namespace,
     Path(name): Path<String>,
 ) -> Result<StatusCode, Problem> {
-    let delete = v1::DeleteSetting { kind: KIND.into(), namespace, name };
+    let delete = v1::DeleteSetting { kind: KIND.into(), namespace, name, replaces: None };
     let asking = app.coordinators.call(PATIENCE, Repeat::Never, |mut member| {
         let delete = delete.clone();
         async move { member.delete_setting(delete).await }

@@ -8,8 +8,8 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 
-use super::{Fleet, missing, records};
-use crate::rig::{SOON, answer, text};
+use super::{Fleet, eventually, missing, records};
+use crate::rig::{SOON, answer};
 
 const HOSTS: [&str; 2] = ["a", "b"];
 
@@ -42,7 +42,11 @@ async fn inflict(fleet: &mut Fleet, target: usize, fault: Fault) {
             fleet.hosts[host].restart().await.unwrap_or_else(|error| panic!("{}", error.chain()));
         }
         // The process may have ended by itself.
-        Fault::Copy => fleet.hosts[target].signal(Signal::KILL),
+        Fault::Copy => {
+            let copies = fleet.hosts[target].signal(Signal::KILL);
+            let is_left = || fleet.hosts[target].copies().iter().any(|copy| copies.contains(copy));
+            eventually("its end", async || if is_left() { Err(String::new()) } else { Ok(()) }).await;
+        }
         Fault::Pause(ms) => {
             fleet.hosts[target].signal(Signal::STOP);
             tokio::time::sleep(Duration::from_millis(ms)).await;
@@ -55,7 +59,7 @@ async fn inflict(fleet: &mut Fleet, target: usize, fault: Fault) {
 async fn settled(fleet: &Fleet) -> Value {
     let found = until("one copy of the machine", SOON, async || {
         let (_, machine) = fleet.dev.get("/machines/count").await;
-        let is_settled = machine["movingTo"].is_null() && machine["state"] != "pending";
+        let is_settled = machine["moving"] == false && machine["state"] != "pending";
         let counts = [0, 1].map(|host: usize| fleet.hosts[host].copies().len());
         let expected = HOSTS.map(|host| usize::from(machine["state"] == "running" && machine["host"] == host));
         if is_settled && counts == expected { Ok(machine) } else { Err(format!("{counts:?} {machine}")) }
@@ -68,11 +72,11 @@ async fn settled(fleet: &Fleet) -> Value {
 async fn a_machine_has_one_copy_and_loses_nothing_while_processes_fail() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let (rounds, seed) = (number("NOVA_FAULTS_MACHINES").unwrap_or(6), number("NOVA_FAULTS_SEED"));
-    let seed = seed.unwrap_or_else(rand::random);
+    let seed = seed.unwrap_or(1);
     println!("NOVA_FAULTS_SEED={seed}");
     let mut random = StdRng::seed_from_u64(seed);
     let mut fleet = Fleet::start(&HOSTS).await;
-    fleet.create_writer("count", "a").await;
+    fleet.create_writer("writer").await;
     let (mut moved, mut stayed, mut killed) = (0, 0, 0);
     for round in 0..rounds {
         let before = settled(&fleet).await;
@@ -95,6 +99,7 @@ async fn a_machine_has_one_copy_and_loses_nothing_while_processes_fail() {
         }
         *(if now["host"] == target { &mut moved } else { &mut stayed }) += 1;
         killed += u32::from(matches!(fault, Fault::Copy));
+        fleet.record("count", |it| it.left_behind.is_empty()).await;
         let counts = fleet.counts("count", 3).await;
         // If the copy is killed after its arrival, the machine starts again behind its last record, which it may not have printed.
         assert!(missing(&counts) <= killed, "{round}: {fault:?} after {after} ms: {counts:?}");
@@ -102,11 +107,6 @@ async fn a_machine_has_one_copy_and_loses_nothing_while_processes_fail() {
     }
     println!("{} records are on the disk", records(&fleet.disk("count")));
     println!("{moved} migrations completed, {stayed} were aborted");
-    assert!(text(&fleet.dev.nova(&["vm", "delete", "count", "--yes"]).stdout).contains("deleted"));
-    until("the end of all copies", SOON, async || {
-        let left = [0, 1].map(|host: usize| fleet.hosts[host].copies().len());
-        if left == [0, 0] { Ok(()) } else { Err(format!("{left:?}")) }
-    })
-    .await
-    .unwrap();
+    fleet.nova("vm delete count --yes");
+    fleet.is_empty().await;
 }

@@ -162,7 +162,7 @@ impl World {
                 let replaces = text.split_once(" over ").map(|(_, old)| Bytes::from(old.to_owned()));
                 EntryBody::PutSetting { setting: Setting { name, value: value.into() }, only_new, replaces }
             }
-            "delete-setting" => EntryBody::DeleteSetting(setting(words)),
+            "delete-setting" => EntryBody::DeleteSetting { name: setting(words), replaces: None },
             "delete-namespace" => EntryBody::DeleteNamespace(words.next("a name").into()),
             "grant" => {
                 let (mut shard, mut owner, mut after) = (0, 1, None);

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +15,9 @@ use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{oneshot, watch};
 
-const PATIENCE: Duration = Duration::from_secs(10);
+use crate::process::SOCKET;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a command has no result.
 #[derive(Debug, thiserror::Error)]
@@ -73,9 +76,12 @@ pub(crate) struct Qmp {
 }
 
 impl Qmp {
-    /// Connects as soon as the process listens.
-    pub(crate) async fn connect(socket: &Path, patience: Duration) -> Result<Self, QmpError> {
-        let end = Instant::now() + patience;
+    /// Connects as soon as the process in a directory listens.
+    pub(crate) async fn connect(dir: &Path, timeout: Duration) -> Result<Self, QmpError> {
+        // The path of a socket can only have 107 bytes.
+        let dir = std::fs::File::open(dir)?;
+        let socket = &format!("/proc/self/fd/{}/{SOCKET}", dir.as_raw_fd());
+        let end = Instant::now() + timeout;
         let stream = loop {
             match UnixStream::connect(socket).await {
                 Ok(stream) => break stream,
@@ -86,7 +92,7 @@ impl Qmp {
         let (reader, writer) = stream.into_split();
         let mut lines = BufReader::new(reader).lines();
         // The greeting comes first. Another client would have to leave before.
-        tokio::time::timeout(PATIENCE, lines.next_line()).await.map_err(|_| QmpError::Silent("its client"))??;
+        tokio::time::timeout(TIMEOUT, lines.next_line()).await.map_err(|_| QmpError::Silent("its client"))??;
         let pending = Pending::new(Mutex::new(Some(HashMap::new())));
         let (tell, events) = watch::channel(Events::default());
         tokio::spawn(read(lines, Arc::clone(&pending), tell));
@@ -104,12 +110,12 @@ impl Qmp {
     }
 
     pub(crate) async fn execute(&self, command: &'static str, arguments: Value) -> Result<Value, QmpError> {
-        self.send("execute", command, arguments, PATIENCE).await
+        self.send("execute", command, arguments, TIMEOUT).await
     }
 
     /// Executes a command even while QEMU is blocked, for example by a connection that receives nothing.
     pub(crate) async fn out_of_band(&self, command: &'static str, arguments: Value) -> Result<Value, QmpError> {
-        self.send("exec-oob", command, arguments, PATIENCE).await
+        self.send("exec-oob", command, arguments, TIMEOUT).await
     }
 
     pub(crate) async fn send(
@@ -117,14 +123,14 @@ impl Qmp {
         how: &'static str,
         command: &'static str,
         arguments: Value,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Value, QmpError> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
         self.pending.lock().as_mut().ok_or(QmpError::Closed)?.insert(id, sender);
         let line = format!("{}\n", json!({ how: command, "arguments": arguments, "id": id }));
         self.writer.lock().await.write_all(line.as_bytes()).await.map_err(|_| QmpError::Closed)?;
-        let answer = match tokio::time::timeout(patience, receiver).await {
+        let answer = match tokio::time::timeout(timeout, receiver).await {
             Ok(answer) => answer.map_err(|_| QmpError::Closed)?,
             Err(_) => {
                 self.pending.lock().as_mut().and_then(|pending| pending.remove(&id));

@@ -219,7 +219,8 @@ impl Fleet {
         let read = async || {
             let console = self.console(name).await;
             let whole = console.rfind('\n').map_or("", |end| &console[..end]);
-            let number = |line: &str| line.strip_prefix("count ").and_then(|number| number.parse().ok());
+            // A machine that is killed can leave the beginning of a line.
+            let number = |line: &str| line.rsplit_once("count ").and_then(|(_, number)| number.parse().ok());
             whole.lines().map(|line| number(line).unwrap_or_else(|| panic!("{line:?}"))).collect::<Vec<u32>>()
         };
         let before = read().await.len();

@@ -30,6 +30,15 @@ build: ## build `nova` and the load generator in release mode
 	@scripts/setup.sh build
 	@scripts/build.sh
 
+package: build ## make a .deb and a tarball in target/package, with manual pages, completion and systemd units
+	@scripts/setup.sh package
+	@scripts/package.sh
+
+test-chart: ## install, upgrade and repair the Helm chart on a Kubernetes control plane, and query the dashboard; needs root, Go and micromamba
+	@scripts/setup.sh test
+	cargo build --locked -p nova-cli
+	@scripts/chart.sh cluster
+
 faults: ## run 10,000 executions on real processes and Kafka while a process of each kind is killed
 	@scripts/setup.sh test
 	@scripts/build.sh
@@ -90,4 +99,4 @@ clean: ## remove build output, caches and the data of the demo
 	cargo clean
 	rm -rf .cache data
 
-.PHONY: help demo demo-vm test check guard build faults bench-peers scale simulate torture soak fuzz schemathesis model deny clean
+.PHONY: help demo demo-vm test check guard build package test-chart faults bench-peers scale simulate torture soak fuzz schemathesis model deny clean

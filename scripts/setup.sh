@@ -1,15 +1,16 @@
 #!/usr/bin/env bash
-# Installs the tools that are missing on a Debian machine. Usage: setup.sh build|kafka|test|deny|fuzz|schemathesis
+# Installs the tools that are missing on a Debian machine. Usage: setup.sh build|kafka|test|package|deny|fuzz|schemathesis
 #   build  a C toolchain and the headers of OpenSSL, for librdkafka and zstd
 #   kafka  also Java and Maven, for Kafka
 #   test   also strace for the tests of data syncs, valgrind for instruction counts, buf for the protobuf files, PostgreSQL, MariaDB, and the
 #          tools of the fault tests: iproute2, nftables, xfsprogs, libfaketime and tcpdump; also QEMU and a guest
+#   package  help2man and the tools of dpkg
 #   deny   cargo-deny
 #   fuzz   cargo-fuzz
 #   schemathesis  Python, and schemathesis in a virtual environment
 set -euo pipefail
 
-need=${1:?setup.sh build|kafka|test|deny|fuzz|schemathesis}
+need=${1:?setup.sh build|kafka|test|package|deny|fuzz|schemathesis}
 die() { echo "setup: $*" >&2; exit 1; }
 
 missing=()
@@ -41,7 +42,11 @@ if [ "$need" = test ]; then
   want mariadbd mariadb-server-core
   want my_print_defaults mariadb-client-core
 fi
-if [ "$need" = schemathesis ]; then
+if [ "$need" = package ]; then
+  want help2man help2man
+  want dpkg-shlibdeps dpkg-dev
+fi
+if [ "$need" = schemathesis ] || [ "$need" = test ]; then
   want python3 python3
   python3 -c 'import ensurepip, venv' 2>/dev/null || missing+=(python3-venv)
 fi

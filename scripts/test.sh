@@ -16,6 +16,18 @@ step "format"
 cargo fmt --all --check
 step "benchmark tables"
 scripts/results.py --check
+step "Python, dashboard and alerts"
+(
+  . scripts/tools.sh
+  use_python
+  use_prometheus
+  python=(helm/tests scripts/dashboard.py)
+  ruff format --check "${python[@]}"
+  ruff check "${python[@]}"
+  mypy --strict --disable-error-code import-untyped "${python[@]}"
+  scripts/dashboard.py --check
+  promtool test rules helm/tests/alerts.yaml
+)
 step "protobuf files"
 buf=${NOVA_CACHE:-.cache}/buf/node_modules/.bin/buf
 "$buf" lint proto
@@ -25,6 +37,8 @@ build=(--workspace --locked "${features[@]}")
 # Arguments of clippy. Cargo compiles everything again when they change.
 export CLIPPY_ARGS='-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__'
 RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/rustc.sh cargo test --all-targets "${build[@]}" --no-run
+step "chart"
+scripts/chart.sh lint
 step "tests"
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT

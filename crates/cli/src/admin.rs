@@ -43,13 +43,20 @@ fn print_members(members: &[v1::Member], format: Format) -> Result<(), Failed> {
 
 pub async fn run(admin: Admin, format: Format) -> Result<(), Failed> {
     match admin {
-        Admin::Topics { config, bootstrap, shards, events, inboxes, replicas, prefix } => {
-            let settings = match config {
+        Admin::Topics { config, bootstrap, shards, events, inboxes, replicas, prefix, properties } => {
+            let mut settings = match config {
                 Some(path) => doctor::bus_of(&path)?,
                 None => {
                     BusSettings { bootstrap: bootstrap.unwrap_or_default(), prefix, replicas, ..BusSettings::default() }
                 }
             };
+            if let Some(table) = properties {
+                // The message of the parser would show the password.
+                let wrong =
+                    |_| Failed::Usage("--properties must be a table such as { \"sasl.username\" = \"nova\" }".into());
+                settings.properties =
+                    toml::from_str::<BusSettings>(&format!("properties = {table}")).map_err(wrong)?.properties;
+            }
             let problems = settings.problems();
             if !problems.is_empty() {
                 return Err(Failed::Usage(problems.join("\n")));
@@ -87,6 +94,7 @@ pub async fn run(admin: Admin, format: Format) -> Result<(), Failed> {
         Admin::Recover { data, member, cluster, i_accept_data_loss } => {
             repair::recover(data, member, cluster, i_accept_data_loss, format).await
         }
+        Admin::Wait(at) => members::wait_for_upgrade(&at.addresses).await.map_err(Failed::Usage),
         Admin::Shards(at) => shards(&at, format).await,
         Admin::Snapshot(at) => {
             let asking = client(&at);

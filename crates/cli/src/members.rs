@@ -91,3 +91,51 @@ pub async fn ask_all(addresses: &[String]) -> Vec<Asked> {
     all.retain(|it| it.answer.as_ref().map_or(true, |answer| seen.insert((answer.cluster.clone(), answer.member))));
     all
 }
+
+/// Why a service with this version and highest feature level must not start yet.
+fn obstacle(answers: &[Result<v1::DescribeResponse, String>], version: &str, level: u32) -> Option<String> {
+    let numbers = |version: &str| version.split(['.', '-']).map_while(|it| it.parse().ok()).collect::<Vec<u64>>();
+    let members = || answers.iter().flatten();
+    if let Some(old) = members().find(|it| numbers(&it.version) < numbers(version) || it.highest_level < level) {
+        return Some(format!(
+            "member {} runs {}, which knows feature level {}",
+            old.member, old.version, old.highest_level
+        ));
+    }
+    let cause = answers.iter().find_map(|it| it.as_ref().err()).map(|why| format!(": {why}")).unwrap_or_default();
+    members().all(|it| it.leader.is_none()).then(|| format!("no leader is known{cause}"))
+}
+
+/// `nova admin wait`.
+pub async fn wait_for_upgrade(addresses: &[String]) -> Result<(), String> {
+    dialer()?;
+    let mut last = String::new();
+    loop {
+        let answers = futures::future::join_all(addresses.iter().map(|address| ask(address))).await;
+        let Some(why) = obstacle(&answers, env!("CARGO_PKG_VERSION"), nova_coordinator::highest_level()) else {
+            return Ok(());
+        };
+        if why != last {
+            eprintln!("waiting: {why}");
+        }
+        last = why;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn services_wait_for_a_leader_and_for_older_members_but_not_for_newer_or_missing_ones() {
+        let member = |version: &str, leader| {
+            Ok(v1::DescribeResponse { version: version.into(), highest_level: 5, leader, ..Default::default() })
+        };
+        let answers = [member("0.9.0", Some(1)), member("0.10.0", None), Err("refused".into())];
+        assert_eq!(obstacle(&answers, "0.9.0", 5), None);
+        assert!(obstacle(&answers, "0.10.0", 5).unwrap().contains("runs 0.9.0"));
+        assert!(obstacle(&answers, "0.9.0", 6).unwrap().contains("level 5"));
+        assert_eq!(obstacle(&answers[1..], "0.9.0", 5).unwrap(), "no leader is known: refused");
+    }
+}

@@ -36,7 +36,7 @@ const FILE: &str = "level";
 
 /// The highest level that this build knows. In a debug build, `NOVA_PRETEND_LEVEL` can simulate a later build, so that
 /// upgrades can be tested before there is a newer level.
-pub(crate) fn highest() -> u32 {
+pub fn highest() -> u32 {
     static HIGHEST: OnceLock<u32> = OnceLock::new();
     *HIGHEST.get_or_init(|| {
         let pretended = if cfg!(debug_assertions) { std::env::var("NOVA_PRETEND_LEVEL").ok() } else { None };

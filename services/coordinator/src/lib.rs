@@ -36,6 +36,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 
+pub use level::highest as highest_level;
 use nova_host::tls::{Certificates, TlsError};
 use nova_host::{Activity, ConnectionLimiter, ConnectionTimeouts, Dialer, Listener};
 pub use nova_replication::is_address;

@@ -33,6 +33,9 @@ pub enum Admin {
         /// Prefix of all topic names.
         #[arg(long, default_value = "")]
         prefix: String,
+        /// Properties of the Kafka client as a TOML table, instead of those in the config file.
+        #[arg(long, value_name = "TABLE", env = "NOVA_KAFKA_PROPERTIES", hide_env_values = true)]
+        properties: Option<String>,
     },
     /// Show the members of the coordinator, the leader, and the log position of each member.
     Members(Coordinators),
@@ -83,6 +86,9 @@ pub enum Admin {
     Shards(Coordinators),
     /// Write a snapshot of the state now.
     Snapshot(Coordinators),
+    /// Wait until the coordinators have a leader, and none that answers runs an older build than this one. Other services can then
+    /// start with this build.
+    Wait(Coordinators),
     /// Raise the feature level after an upgrade, to enable the new behaviour. Older builds can then no longer start.
     #[command(after_help = "Example:\n  nova admin raise-level --yes")]
     RaiseLevel {

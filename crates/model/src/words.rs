@@ -45,8 +45,8 @@ pub(crate) const NODE_SOME: [&str; 53] = [
 
 /// Fields of nodes that are not supported yet.
 #[rustfmt::skip]
-pub(crate) const NODE_LATER: [&str; 13] = [
-    "cache", "budget", "slots", "priority", "background", "topic", "where", "allow", "migrate", "maxDowntime", "undo",
+pub(crate) const NODE_LATER: [&str; 11] = [
+    "cache", "budget", "slots", "priority", "background", "topic", "where", "allow", "undo",
     "link", "remind",
 ];
 

@@ -179,6 +179,9 @@ pub struct Machine {
     /// Number of the valid copy of its local disks.
     #[serde(default, skip_serializing_if = "is_default")]
     pub volume: u64,
+    /// Whether it has run with its own disks. One that is missing then is an error, and is not created again.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_disks: bool,
     /// Why it is in this state, or why the last migration or snapshot failed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub message: String,
@@ -295,6 +298,7 @@ impl Machine {
     /// Lets a host start it. It must run nowhere.
     pub fn place(&mut self, host: &str, epoch: u64) {
         assert!(self.is_unplaced(), "a machine is only placed when it runs nowhere");
+        self.has_disks &= self.host == host || !self.spec.has_local_disks();
         let instance = self.next_number();
         self.assign(host, epoch, instance);
         self.note("placed", host);

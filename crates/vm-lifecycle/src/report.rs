@@ -47,7 +47,7 @@ impl Machine {
             Seen::Runs(instance)
                 if is_own(instance) && (self.wanted, self.state) == (Wanted::Running, State::Pending) =>
             {
-                (self.state, self.recovers) = (State::Running, false);
+                (self.state, self.recovers, self.has_disks) = (State::Running, false, true);
                 self.note("running", &self.host.clone());
             }
             Seen::Ports(instance, ports) if is_own(instance) => self.ports.clone_from(ports),

@@ -155,8 +155,7 @@ impl Machine {
 
     /// Saves its disks, and its memory if it runs.
     pub fn snapshot(&mut self, name: &str) -> Result<(), Refused> {
-        let has_disks = !self.host.is_empty() && self.load.is_none();
-        if !has_disks || self.check_off().is_err() {
+        if !self.has_disks || self.load.is_some() || self.check_off().is_err() {
             self.check_running()?;
         }
         if self.snapshots.contains_key(name) {

@@ -144,6 +144,8 @@ impl Reconciler<'_> {
             (Step::Start(instance) | Step::Listen(instance), _) => self.start(instance).await?,
             (Step::Save(job), _) => {
                 let saved = self.save(&job, phase).await;
+                // A checkpoint that has failed also waits for its next turn.
+                self.resumed = Instant::now();
                 self.report(saved.map_or_else(|why| Seen::NotSaved(job.number, why.to_string()), Seen::Saved)).await?;
             }
             (Step::Kill, _) => self.kill().await,

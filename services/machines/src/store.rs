@@ -125,7 +125,9 @@ impl Store {
                 Some(it) if it.has_disks && !disk.read_only => {
                     Some(Image::find(&self.saved(&it.machine, it.number), number))
                 }
-                None if disk.is_own() && !old.path.try_exists().map_err(at(&old.path))? => self.template(disk).await?,
+                None if disk.is_own() && !machine.has_disks && !old.path.try_exists().map_err(at(&old.path))? => {
+                    self.template(disk).await?
+                }
                 _ => continue,
             };
             let format = source.as_ref().map_or(DiskFormat::Raw, |source| source.format);

@@ -473,6 +473,8 @@ impl Reader<'_> {
             if words::NODE_LATER.contains(&name) || words::is_later(kind, name) {
                 let message = format!("'{name}' of a node is not yet supported here");
                 self.report.error(codes::NEEDS_FEATURE, key.at, message);
+            } else if kind == "vm" && (name == "migrate" || name.starts_with("maxDowntime")) {
+                self.misplaced(key.at, "'migrate' and 'maxDowntimeMs' belong in 'with'".to_owned());
             } else if words::NODE_SOME.contains(&name) {
                 self.misplaced(key.at, format!("nodes of type '{kind}' have no '{name}'"));
             } else {

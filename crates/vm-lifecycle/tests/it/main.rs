@@ -48,3 +48,10 @@ fn drive(machine: &Machine, step: Step, process: &mut Option<Process>) -> Option
     process.as_mut().unwrap().phase = phase;
     None
 }
+
+#[test]
+fn stored_records_keep_all_their_fields() {
+    let stored = include_str!("format-1.json");
+    let read: (Machine, Host) = serde_json::from_str(stored).unwrap();
+    assert_eq!(serde_json::json!(read), stored.parse::<serde_json::Value>().unwrap());
+}

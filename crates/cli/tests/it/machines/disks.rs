@@ -131,6 +131,11 @@ async fn images_are_downloaded_and_checked() {
     }
     it.nova(&format!("vm create count --memory 8 --kernel writer --disk url={url}a.raw,sha256={sum},size=4"));
     assert_eq!((it.counts("count", 1).await[0], it.entries("images/.nova/downloads")), (2, 1));
+
+    // A new copy would hide that data was lost.
+    it.nova("vm stop count");
+    std::fs::remove_file(it.own_disk("count").await).unwrap();
+    it.refuses("vm start count", "No such file");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

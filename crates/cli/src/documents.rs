@@ -100,19 +100,6 @@ fn trigger_hint(file: &Path) -> String {
     format!("{0} looks like a trigger: `nova trigger apply {0}` stores it", file.display())
 }
 
-/// Stores documents.
-pub async fn apply(rest: &Rest, files: &Files, format: Format) -> Result<(), Failed> {
-    let mut applied = Vec::new();
-    for file in &files.files {
-        let body = store(rest, file).await?;
-        if format.is_for_people() {
-            println!("{}", stored(&body));
-        }
-        applied.push(body);
-    }
-    print::machine(&Value::Array(applied), format).map(drop)
-}
-
 /// Describes the result of storing a document.
 pub fn stored(body: &Value) -> String {
     let what = if body["new"].as_bool() == Some(true) { "stored" } else { "unchanged" };

@@ -7,6 +7,7 @@ mod terminal;
 mod access;
 mod address;
 mod admin;
+mod apply;
 mod approvals;
 mod args;
 mod ask;
@@ -105,7 +106,7 @@ async fn run(cli: Cli) -> Result<ExitCode, Failed> {
         Command::Kinds { kind } => kinds::run(kind.as_deref(), format).map(done),
         Command::Graph { file } => graph::run(&file).map(done),
         Command::Test(files) => workflow_tests::run(&files, format),
-        Command::Apply(files) => documents::apply(&rest()?, &files, format).await.map(done),
+        Command::Apply(apply) => apply::run(&rest()?, &apply, format).await.map(done),
         Command::Run(run) => run::run(&rest()?, run, format).await,
         Command::Get(get) => show::get(&rest()?, &get, format).await.map(done),
         Command::List(list) => list::list(&rest()?, &list, format).await.map(done),

@@ -17,14 +17,15 @@ use crate::rest::{Rest, place_text, segment};
 /// `nova trigger`.
 pub async fn run(rest: &Rest, trigger: Trigger, format: Format) -> Result<(), Failed> {
     match trigger {
-        Trigger::Apply { file } => apply(rest, &file).await,
+        Trigger::Apply { file } => store(rest, &file).await.map(|body| println!("{}", stored(&body))),
         Trigger::List => list(rest, format).await,
         Trigger::Get { id } => get(rest, &id, format).await,
         Trigger::Delete { id, yes } => delete(rest, &id, yes).await,
     }
 }
 
-async fn apply(rest: &Rest, file: &Path) -> Result<(), Failed> {
+/// Stores a trigger, and prints its warnings.
+pub async fn store(rest: &Rest, file: &Path) -> Result<Value, Failed> {
     let wrong = |why: String| Failed::Usage(format!("{}: {why}", file.display()));
     let text = String::from_utf8(files::read(file)?).map_err(|_| wrong("it is not UTF-8: save it as UTF-8".into()))?;
     let spec: Value = serde_saphyr::from_str(&text).map_err(|error| wrong(error.to_string()))?;
@@ -39,8 +40,12 @@ async fn apply(rest: &Rest, file: &Path) -> Result<(), Failed> {
     for warning in body["warnings"].as_array().into_iter().flatten() {
         eprintln!("warning: {}: {}", file.display(), place_text(warning).trim_start());
     }
-    println!("trigger {} stored", print::text(&body, "id"));
-    Ok(())
+    Ok(body)
+}
+
+/// Describes the result of storing a trigger.
+pub fn stored(body: &Value) -> String {
+    format!("trigger {} stored", text(body, "id"))
 }
 
 /// Lists all triggers, when they are due, and which have a problem.

@@ -162,8 +162,10 @@ pub enum Command {
         file: std::path::PathBuf,
     },
     /// Store workflows. A changed document becomes a new version.
-    #[command(after_help = "Examples:\n  nova apply order.yaml\n  nova apply -n shop order.yaml refund.yaml")]
-    Apply(Files),
+    #[command(
+        after_help = "Examples:\n  nova apply order.yaml\n  nova apply -n shop order.yaml refund.yaml\n  nova apply -f workflows/ --prune"
+    )]
+    Apply(Apply),
     /// Start an execution and show its graph live until it ends.
     #[command(
         after_help = "Examples:\n  nova run hello\n  nova run order.yaml --input '{\"orderId\": \"7\"}'\n  nova run order --input @order.json --key order-7\n\nCtrl-C only ends the command. The execution continues, and `nova watch` follows it again.\n\nExit codes: 0 completed, 1 failed or cancelled, 2 wrong usage, 3 refused, 4 not reachable or outcome unknown, 130 interrupted by Ctrl-C."
@@ -378,6 +380,23 @@ pub struct Files {
     /// YAML or JSON documents; `-` reads standard input.
     #[arg(required = true)]
     pub files: Vec<PathBuf>,
+}
+
+/// `nova apply`.
+#[derive(Args, Debug)]
+pub struct Apply {
+    /// YAML or JSON documents, or folders with workflows and triggers; `-` reads standard input.
+    #[arg(required_unless_present = "named")]
+    pub files: Vec<PathBuf>,
+    /// The same as a flag. Can be repeated.
+    #[arg(long = "file", short = 'f', value_name = "PATH")]
+    pub named: Vec<PathBuf>,
+    /// Remove the workflows and triggers of the namespace that the folders do not have.
+    #[arg(long)]
+    pub prune: bool,
+    /// Do not ask for confirmation.
+    #[arg(long, short)]
+    pub yes: bool,
 }
 
 /// `nova run`.

@@ -62,9 +62,9 @@ cd "$work"
 dpkg-deb -x "$out"/*.deb unpacked
 tar -xf "$out"/*.tar.gz
 for prefix in unpacked/usr "novaflow-$version"; do
-  coproc { exec "$prefix/bin/nova" dev --data "$prefix/data" --port 0 --announce; }
-  read -r -t 60 _ url <&"${COPROC[0]}"
-  "$prefix/bin/nova" --url "$url" run "$prefix/share/doc/novaflow/examples/hello.yaml" --input '{"name": "Ada"}' >/dev/null
+  coproc { exec "$prefix/bin/nova" dev --data "$prefix/data" --port 0 --announce 2>dev.log; }
+  read -r -t 60 _ url <&"${COPROC[0]}" || { cat dev.log >&2; exit 1; }
+  "$prefix/bin/nova" --url "$url" run "$prefix/share/doc/novaflow/examples/hello.yaml" --input '{"name": "Ada"}' 2>&1 | tail -n 1
   kill "$COPROC_PID"
   wait
 done

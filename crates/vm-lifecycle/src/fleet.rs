@@ -30,7 +30,7 @@ pub struct Departure {
 pub struct Fleet {
     hosts: BTreeMap<String, Arc<Host>>,
     machines: BTreeMap<Key, Arc<Machine>>,
-    by_host: BTreeMap<String, BTreeSet<Key>>,
+    by_host: BTreeMap<String, BTreeMap<Key, Arc<Machine>>>,
     /// Machines that are leaving each host.
     leaving: BTreeMap<String, BTreeSet<Key>>,
     pool: Pool,
@@ -94,7 +94,7 @@ impl Fleet {
         let is_renewal = |(old, new): (Arc<Host>, &Host)| standing(&old) == standing(new) && old.offer == new.offer;
         if !old.zip(host.as_deref()).is_some_and(is_renewal) {
             self.pool.set(name, host.as_ref().map(|it| &it.offer), host.as_ref().and_then(|it| it.closed()));
-            self.open.extend(self.by_host.get(name).into_iter().flatten().cloned());
+            self.open.extend(self.by_host.get(name).into_iter().flat_map(BTreeMap::keys).cloned());
             self.changed = true;
         }
     }
@@ -115,7 +115,7 @@ impl Fleet {
         };
         book(&mut self.pool, &key.0, &machine, Pool::claim);
         for host in machine.hosts() {
-            self.by_host.entry(host.clone()).or_default().insert(key.clone());
+            self.by_host.entry(host.clone()).or_default().insert(key.clone(), Arc::clone(&machine));
         }
         if machine.migration.is_some() || (machine.job.is_some() && machine.request.is_some()) {
             self.leaving.entry(machine.host.clone()).or_default().insert(key.clone());
@@ -132,7 +132,7 @@ impl Fleet {
 
     /// The machines that a host has, receives or cleans up.
     pub fn machines_of(&self, host: &str) -> impl Iterator<Item = (&Key, &Arc<Machine>)> {
-        self.by_host.get(host).into_iter().flatten().filter_map(|key| self.machines.get_key_value(key))
+        self.by_host.get(host).into_iter().flatten()
     }
 
     /// What is occupied on a host.

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use nova_engine::State;
 use nova_engine::input::{Entry, EntryBody, SettingName};
 use nova_wire::v1;
+use tokio::sync::oneshot;
 
 /// Total size of the changes that are kept, in bytes.
 const BYTES: usize = 8 << 20;
@@ -22,6 +23,10 @@ struct Change {
 }
 
 impl Change {
+    fn concerns(&self, request: &v1::GetSettingsRequest) -> bool {
+        self.old.iter().chain(&self.new).any(|value| selects(request, &self.name, value))
+    }
+
     fn bytes(&self) -> usize {
         OVERHEAD + self.old.iter().chain(&self.new).map(Bytes::len).sum::<usize>()
     }
@@ -34,7 +39,10 @@ pub(crate) struct Feed {
     /// All changes after this revision are known.
     floor: u64,
     /// The last revision that may have changed something other than a setting.
-    pub other: u64,
+    other: u64,
+    /// Requests that wait for settings, or for the rest of the catalogue. Dropping the sender wakes one. Waking all of them for each
+    /// change would take a processor with a thousand hosts of machines.
+    waiting: Vec<(Option<v1::GetSettingsRequest>, oneshot::Sender<()>)>,
 }
 
 /// The setting that an entry may change.
@@ -69,11 +77,15 @@ impl Feed {
         match (named(entry), &entry.body) {
             (Some(name), _) => self.push(Change { revision, name: name.clone(), old, new: value(state, entry) }),
             (None, EntryBody::DeleteNamespace(_) | EntryBody::Recover { .. }) => *self = Self::after(revision),
-            (None, _) => self.other = revision,
+            (None, _) => {
+                self.other = revision;
+                self.waiting.retain(|(request, _)| request.is_some());
+            }
         }
     }
 
     fn push(&mut self, change: Change) {
+        self.waiting.retain(|(request, _)| !request.as_ref().is_some_and(|request| change.concerns(request)));
         self.bytes += change.bytes();
         self.changes.push_back(change);
         while self.bytes > BYTES
@@ -86,18 +98,20 @@ impl Feed {
     /// The changes after a revision that concern a request, if all of them are known.
     fn since(&self, revision: u64, request: &v1::GetSettingsRequest) -> Option<impl Iterator<Item = &Change>> {
         let newer = self.changes.range(self.changes.partition_point(|it| it.revision <= revision)..);
-        let concerns = |it: &&Change| it.old.iter().chain(&it.new).any(|value| selects(request, &it.name, value));
-        (revision >= self.floor).then(|| newer.filter(concerns))
+        (revision >= self.floor).then(|| newer.filter(|change| change.concerns(request)))
     }
 
-    /// The revision of the last change.
-    pub(crate) fn revision(&self) -> u64 {
-        self.changes.back().map_or(self.floor, |last| last.revision).max(self.other)
-    }
-
-    /// Whether the answer to a request may have changed after a revision.
-    pub(crate) fn has_news(&self, revision: u64, request: &v1::GetSettingsRequest) -> bool {
-        self.since(revision, request).is_none_or(|mut changes| changes.next().is_some())
+    /// The receiver ends when the answer to a request, or without one the rest of the catalogue, may have changed after a revision.
+    pub(crate) fn wait(&mut self, revision: u64, request: Option<&v1::GetSettingsRequest>) -> oneshot::Receiver<()> {
+        let (sender, receiver) = oneshot::channel();
+        let has_news = |request| self.since(revision, request).is_none_or(|mut changes| changes.next().is_some());
+        if !request.map_or(self.other > revision, has_news) {
+            if self.waiting.len() == self.waiting.capacity() {
+                self.waiting.retain(|(_, sender)| !sender.is_closed());
+            }
+            self.waiting.push((request.cloned(), sender));
+        }
+        receiver
     }
 
     pub(crate) fn answer(&self, state: &State, request: &v1::GetSettingsRequest) -> v1::GetSettingsResponse {
@@ -145,13 +159,18 @@ mod tests {
         let request = v1::GetSettingsRequest { kinds, containing, changes_since: Some(known), ..Default::default() };
         put(&mut state, &mut feed, "machine", "comes", "on b".into());
         put(&mut state, &mut feed, "key", "other", "on a".into());
-        assert!(!feed.has_news(known, &request));
+        let mut news = feed.wait(known, Some(&request));
+        put(&mut state, &mut feed, "machine", "elsewhere", "on b".into());
+        assert_eq!(news.try_recv(), Err(oneshot::error::TryRecvError::Empty));
 
         put(&mut state, &mut feed, "machine", "comes", "on a".into());
         put(&mut state, &mut feed, "machine", "leaves", "on b".into());
         let names = |all: &[v1::Setting]| all.iter().map(|it| &*it.name).collect::<Vec<_>>().join(" ");
         let answer = feed.answer(&state, &request);
-        assert!(feed.has_news(known, &request) && answer.only_changes);
+        for mut news in [news, feed.wait(known, Some(&request))] {
+            assert_eq!(news.try_recv(), Err(oneshot::error::TryRecvError::Closed));
+        }
+        assert!(answer.only_changes);
         assert_eq!([names(&answer.settings), names(&answer.removed)], ["comes", "leaves"]);
 
         for round in 0..100 {

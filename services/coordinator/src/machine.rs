@@ -10,7 +10,7 @@ use nova_engine::input::Entry;
 use nova_engine::{Config, State};
 use nova_replication::{ApplyError, Committed, StateMachine};
 use nova_wire::v1;
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use prost::Message;
 use tokio::sync::watch;
 
@@ -22,7 +22,7 @@ pub(crate) struct View {
     state: RwLock<State>,
     changed: watch::Sender<u64>,
     /// It changes with the catalogue, under the lock of the state. So that lock is always taken first.
-    pub feed: watch::Sender<Feed>,
+    pub feed: Mutex<Feed>,
 }
 
 impl View {
@@ -30,7 +30,7 @@ impl View {
         Self {
             state: RwLock::new(State::new(Config { shards })),
             changed: watch::Sender::new(0),
-            feed: watch::Sender::default(),
+            feed: Mutex::default(),
         }
     }
 
@@ -100,7 +100,7 @@ impl StateMachine for EngineMachine {
             let (revision, old) = (state.catalogue.revision, feed::value(&state, &entry));
             verdicts.push(nova_wire::verdict_to_wire(&state.apply(&entry)));
             if state.catalogue.revision != revision {
-                self.view.feed.send_modify(|feed| feed.record(&state, &entry, old));
+                self.view.feed.lock().record(&state, &entry, old);
             }
         }
         drop(state);
@@ -133,7 +133,7 @@ impl StateMachine for EngineMachine {
             return Err(ApplyError(format!("the cluster was made with {found} shards, and the config says {own}")));
         }
         let mut current = self.view.state.write();
-        self.view.feed.send_replace(Feed::after(state.catalogue.revision));
+        *self.view.feed.lock() = Feed::after(state.catalogue.revision);
         *current = state;
         Ok(())
     }

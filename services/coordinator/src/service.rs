@@ -21,7 +21,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::feed::Feed;
 use crate::machine::{EngineMachine, View};
 use crate::proposer::{NoVerdict, Proposer};
 use crate::sessions::Sessions;
@@ -90,21 +89,16 @@ impl Service {
         self.put(kind).await
     }
 
-    /// Waits until `has_news` finds a change of the catalogue after the given revision, for at most `wait_ms`.
+    /// Waits for a change of these settings, or of the rest of the catalogue, after the given revision, for at most `wait_ms`.
     async fn news(
         &self,
         after: Option<u64>,
         wait_ms: u64,
-        has_news: impl Fn(&Feed, u64) -> bool,
+        settings: Option<&v1::GetSettingsRequest>,
     ) -> Result<(), Status> {
         self.barrier().await?;
-        let Some(mut after) = after else { return Ok(()) };
-        let mut feed = self.view.feed.subscribe();
-        let newer = feed.wait_for(|feed| {
-            let found = has_news(feed, after);
-            after = after.max(feed.revision());
-            found
-        });
+        let Some(after) = after else { return Ok(()) };
+        let newer = self.view.feed.lock().wait(after, settings);
         tokio::select! {
             _ = newer => Ok(()),
             () = tokio::time::sleep(Duration::from_millis(wait_ms.min(CATALOGUE_WAIT_MS))) => Ok(()),
@@ -381,7 +375,7 @@ impl Coordinator for Service {
         request: Request<v1::GetCatalogueRequest>,
     ) -> Result<Response<v1::GetCatalogueResponse>, Status> {
         let request = request.into_inner();
-        self.news(request.after_revision, request.wait_ms, |feed, after| feed.other > after).await?;
+        self.news(request.after_revision, request.wait_ms, None).await?;
         Ok(Response::new(reads::catalogue(&self.view.read())))
     }
 
@@ -398,9 +392,9 @@ impl Coordinator for Service {
         request: Request<v1::GetSettingsRequest>,
     ) -> Result<Response<v1::GetSettingsResponse>, Status> {
         let request = request.into_inner();
-        self.news(request.after_revision, request.wait_ms, |feed, after| feed.has_news(after, &request)).await?;
+        self.news(request.after_revision, request.wait_ms, Some(&request)).await?;
         let state = self.view.read();
-        Ok(Response::new(self.view.feed.borrow().answer(&state, &request)))
+        Ok(Response::new(self.view.feed.lock().answer(&state, &request)))
     }
 
     async fn delete_namespace(

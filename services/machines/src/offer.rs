@@ -13,7 +13,7 @@ pub(crate) async fn offer(config: &Config) -> Result<Offer, RunError> {
     let usual = |units: u64, bytes: u64| (units.saturating_mul(bytes) / 4 * 3) >> 20;
     let or = |set: u64, measured: u64| if set == 0 { measured } else { set };
     let cpus = or(config.cpus, std::thread::available_parallelism().map_or(1, |count| count.get() as u64));
-    let memory = or(config.memory, usual(system.totalram as u64, system.mem_unit.into()));
+    let memory = or(config.memory, usual(system.totalram, system.mem_unit.into()));
     let capacity = Resources {
         memory: (memory as f64 * config.memory_ratio) as u64,
         cpus: (cpus as f64 * config.cpu_ratio) as u64,

@@ -43,8 +43,7 @@ fn is_sent(migration: &Migration) -> bool {
 }
 
 async fn host(dir: &Path, name: &str, coordinators: &[String], settings: &[String]) -> MachineHost {
-    let nova = Nova::at(env!("CARGO_BIN_EXE_nova")).unwrap();
-    let host = MachineHost::start(&nova, dir, name, coordinators, settings).await;
+    let host = MachineHost::start(&crate::rig::server(), dir, name, coordinators, settings).await;
     host.unwrap_or_else(|error| panic!("{}", error.chain()))
 }
 

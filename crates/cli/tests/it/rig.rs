@@ -20,6 +20,11 @@ pub fn nova() -> Command {
     command
 }
 
+/// The program that runs services. For measurements, `NOVA_BIN` names a release build.
+pub fn server() -> Nova {
+    Nova::at(std::env::var("NOVA_BIN").unwrap_or(env!("CARGO_BIN_EXE_nova").into())).unwrap()
+}
+
 pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap()
 }
@@ -60,8 +65,7 @@ impl Dev {
     }
 
     fn start_as(dir: TempDir, options: DevOptions) -> Self {
-        // Measurements use a release build.
-        let nova = Nova::at(std::env::var("NOVA_BIN").unwrap_or(env!("CARGO_BIN_EXE_nova").into())).unwrap();
+        let nova = server();
         let options = DevOptions { ledger: true, ..options };
         let kept = Dir::kept(dir.path()).unwrap();
         let cluster = wait(async || DevCluster::start_in(&nova, &options, kept).await);

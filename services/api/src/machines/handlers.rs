@@ -34,16 +34,16 @@ pub(crate) struct After {
     after: String,
 }
 
-fn after(query: Result<Query<After>, QueryRejection>) -> Result<String, Problem> {
-    query.map(|query| query.0.after).map_err(|error| Problem::bad_request(error.body_text()))
+fn bad_query(error: QueryRejection) -> Problem {
+    Problem::bad_request(error.body_text())
 }
 
 fn invalid(what: String) -> Problem {
     Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid", "a value is out of its limits").detail(what)
 }
 
-fn check_name(field: &str, name: &str) -> Result<(), Problem> {
-    if nova_model::is_name(name) { Ok(()) } else { Err(invalid(format!("{field}: {}", nova_model::NAMES))) }
+fn check_name(field: &str, name: &str) -> Result<(), String> {
+    if nova_model::is_name(name) { Ok(()) } else { Err(format!("{field}: {}", nova_model::NAMES)) }
 }
 
 fn new_id() -> String {
@@ -128,7 +128,7 @@ impl Machines {
         (status = 422, body = Problem)))]
 pub(crate) async fn create(State(app): State<App>, Namespace(namespace): Namespace, request: Bytes) -> Answer {
     let new: NewMachineBody = body::read(&request)?;
-    check_name("name", &new.name)?;
+    check_name("name", &new.name).map_err(invalid)?;
     let mut fields = serde_json::to_value(&new)?;
     if let Some(fields) = fields.as_object_mut() {
         fields.retain(|_, value| !value.is_null());
@@ -149,7 +149,7 @@ pub(crate) async fn list(
     Namespace(namespace): Namespace,
     query: Result<Query<After>, QueryRejection>,
 ) -> Result<Json<MachineList>, Problem> {
-    let last = (namespace, after(query)?);
+    let last = (namespace, query.map_err(bad_query)?.0.after);
     app.machines.records.refresh().await?;
     let page = app.machines.records.after(&last, PAGE).into_iter().filter(|(key, _)| key.0 == last.0);
     let machines: Vec<_> = page.map(|(key, machine)| app.machines.shown(&key.1, &machine)).collect();
@@ -202,8 +202,11 @@ pub(crate) async fn console(
     let key = (namespace, name);
     let machine = app.machines.current(&key).await?;
     let owner = Owner { namespace: &key.0, execution: &console_id(&machine) };
-    let (parts, next) =
-        app.payloads.read_log(owner, &after(query)?).await.map_err(|error| crate::payloads::problem(&error))?;
+    let (parts, next) = app
+        .payloads
+        .read_log(owner, &query.map_err(bad_query)?.0.after)
+        .await
+        .map_err(|error| crate::payloads::problem(&error))?;
     Ok(Json(ConsoleBody { text: String::from_utf8_lossy(&parts.concat()).into_owned(), next }))
 }
 
@@ -291,7 +294,7 @@ pub(crate) async fn snapshot(
     request: Bytes,
 ) -> Answer {
     let SnapshotNameBody { snapshot } = body::read(&request)?;
-    check_name("snapshot", &snapshot)?;
+    check_name("snapshot", &snapshot).map_err(invalid)?;
     app.machines.change((namespace, name), &|machine| machine.snapshot(&snapshot)).await
 }
 
@@ -332,7 +335,7 @@ pub(crate) async fn clone(
     request: Bytes,
 ) -> Answer {
     let new: CloneBody = body::read(&request)?;
-    check_name("name", &new.name)?;
+    check_name("name", &new.name).map_err(invalid)?;
     let key = (namespace, name);
     let machine = app.machines.current(&key).await?;
     let clone = machine.cloned(new_id(), &new.snapshot).map_err(|why| conflict("machine.refused", why))?;

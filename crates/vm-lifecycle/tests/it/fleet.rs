@@ -153,7 +153,7 @@ fn balance_and_pressure_move_one_machine_a_minute_and_none_back() {
     assert_eq!((it.relieve(230), it.relieve(260), &*it.map()), (0, 1, "b b a>b"));
 }
 
-/// With `--release -- --nocapture`, this prints the figures of docs/machines.md.
+/// With `--nocapture`, this prints the figures of docs/performance.md.
 #[test]
 fn ten_thousand_machines_are_placed_evenly_and_fifty_hosts_can_be_drained() {
     let (mut it, names) = (Cluster::default(), (0..1_000).map(|number| format!("host-{number}")).collect::<Vec<_>>());

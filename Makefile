@@ -39,6 +39,9 @@ test-chart: ## install, upgrade and repair the Helm chart on a Kubernetes contro
 	cargo build --locked -p nova-cli
 	@scripts/chart.sh cluster
 
+dashboards: ## start Prometheus, and Grafana if it is installed, for a `nova dev` that runs
+	@scripts/dashboards.sh
+
 faults: ## run 10,000 executions on real processes and Kafka while a process of each kind is killed
 	@scripts/setup.sh test
 	@scripts/build.sh
@@ -99,4 +102,4 @@ clean: ## remove build output, caches and the data of the demo
 	cargo clean
 	rm -rf .cache data
 
-.PHONY: help demo demo-vm test check guard build package test-chart faults bench-peers scale simulate torture soak fuzz schemathesis model deny clean
+.PHONY: help demo demo-vm test check guard build package test-chart dashboards faults bench-peers scale simulate torture soak fuzz schemathesis model deny clean

@@ -21,6 +21,8 @@ lint() {
     fi
   done
   helm template nova "${chart[@]}" | python3 helm/tests/settings.py "$nova"
+  helm template nova "${chart[@]}" --set kafka.strimzi.enabled=true,keda.enabled=true,workers.large.autoscaled=true,history.existingSecret=a |
+    python3 helm/tests/settings.py "$nova"
 }
 
 cluster() {

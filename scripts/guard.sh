@@ -15,5 +15,5 @@ if [ -z "${NOVA_UPDATE:-}" ] && [ "$own" != "$wanted" ] && command -v rustup >/d
 fi
 # With all crates and the features of `make test`, it uses the dependencies that the tests have compiled. Cargo selects the
 # features of dev-dependencies only if it also builds a test, so a small one (of nova-kinds) is included.
-"${cargo[@]}" build -q --locked --config benchmarks/guard.toml --workspace --no-default-features --features nova-hostile/services,nova-cli/kafka-tls --bin guard --test docs
+"${cargo[@]}" build -q --locked --config benchmarks/guard.toml --workspace --no-default-features --features nova-hostile/services,nova-cli/kafka-tls,nova-cli/kubernetes --bin guard --test docs
 exec "${CARGO_TARGET_DIR:-target}/debug/guard"

@@ -19,6 +19,7 @@ put() { install -D -m644 /dev/stdin "$usr/$1"; }
 put lib/systemd/system/nova@.service <scripts/package/nova@.service
 put lib/systemd/system/nova@machines.service.d/machines.conf <scripts/package/machines.conf
 put share/doc/novaflow/copyright <LICENSE
+scripts/package/sbom.py | put share/doc/novaflow/sbom.cdx.json
 tar -c --exclude=target README.md docs examples helm/novaflow | tar -x -C "$usr/share/doc/novaflow"
 
 manual() { # the words of a command
@@ -35,6 +36,7 @@ manual
 
 rm -rf "$out"
 mkdir -p "$out" "$work/debian"
+cp "$usr/share/doc/novaflow/sbom.cdx.json" "$out/novaflow-$version.cdx.json"
 tar -czf "$out/novaflow-$version-linux-$(uname -m).tar.gz" --owner=0 --group=0 --transform "s|^usr|novaflow-$version|" -C "$work/root" usr
 
 install -D scripts/package/postinst "$work/root/DEBIAN/postinst"

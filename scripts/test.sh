@@ -8,7 +8,7 @@ export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never}
 # Makefile append other flags, and leave out the interface.
 export GNUMAKEFLAGS='--eval=CFLAGS=-O0\ -g0 --eval=override\ LIBSUBDIRS=src'
 # jemalloc takes minutes to compile, and no test depends on it.
-features=(--no-default-features --features nova-hostile/services,nova-cli/kafka-tls)
+features=(--no-default-features --features nova-hostile/services,nova-cli/kafka-tls,nova-cli/kubernetes)
 
 step() { printf '\n==> %s (%d s)\n' "$1" "$SECONDS"; }
 
@@ -21,7 +21,7 @@ step "Python, dashboard and alerts"
   . scripts/tools.sh
   use_python
   use_prometheus
-  python=(helm/tests scripts/dashboard.py)
+  python=(helm/tests scripts/dashboard.py scripts/package/sbom.py)
   ruff format --check "${python[@]}"
   ruff check "${python[@]}"
   mypy --strict --disable-error-code import-untyped "${python[@]}"

@@ -137,7 +137,7 @@ impl Shard {
                 session: assignment.lease.session.0,
             };
             let outcome = v1::task_result::Outcome::Completed(inline(b"null"));
-            let result = v1::TaskResult { lease: Some(lease), outcome: Some(outcome), trace: None };
+            let result = v1::TaskResult { cpu_ms: 0, lease: Some(lease), outcome: Some(outcome), trace: None };
             Some(v1::Command { kind: Some(v1::command::Kind::Result(result)) })
         };
         news.iter().filter_map(result).collect()

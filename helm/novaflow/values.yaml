@@ -15,12 +15,18 @@ shards: 24
 inboxes: 64
 
 kafka:
-  # Required: brokers, separated by commas.
+  # Brokers, separated by commas. Required without `strimzi`.
   bootstrap: ""
   prefix: ""
   replicas: 3
   createTopics: true
   # Secret whose key `properties` is a TOML table of client properties for TLS and SASL. Its keys are also files in /etc/nova/kafka.
+  existingSecret: ""
+  # Creates brokers with mutual TLS through Strimzi 0.49 or later, which must be installed. They are kept when the release is deleted.
+  strimzi: { enabled: false, storage: { size: 100Gi, className: "" }, resources: {} }
+
+history:
+  # Secret whose key `url` is postgres://user:password@host/database. Default: a file on the volume of each API server.
   existingSecret: ""
 
 # s3://bucket/prefix, for payloads above 16 KiB, files and logs. Give the credentials with `defaults.envFrom`.
@@ -68,13 +74,23 @@ api:
   # Secret with tls.crt and tls.key for clients. Default: the certificate of the cluster.
   httpsSecret: ""
   service: { type: ClusterIP, annotations: {} }
-  config: {}
+  config:
+    retention: { completed: 90d, failed: 90d, cancelled: 90d, logs: 14d }
 
 scheduler:
   config: {}
 
 trigger:
   config: {}
+
+# Runs WorkerPool resources, and drains cordoned nodes. It gets a ClusterRole that lists nodes.
+operator:
+  enabled: true
+  replicas: 1
+  resources: { requests: { cpu: 10m, memory: 32Mi } }
+
+# A ScaledObject for each pool with `autoscaled: true`, which then follows `nova pool autoscale`.
+keda: { enabled: false, namespace: keda }
 
 # Pools by name. With `autoscaled: true`, the chart leaves the number of replicas to an autoscaler.
 workers:

@@ -7,6 +7,7 @@ import shutil
 import ssl
 import sys
 import threading
+import unittest
 import urllib.parse
 from pathlib import Path
 
@@ -129,6 +130,7 @@ def check_dashboard(node: Node, client: Client) -> None:
     settings = [
         f'coordinators=["http://nova-coordinator-0.nova-coordinator.{NAMESPACE}.svc:7710"]',
         f'tls={{ certificate = "{tls}/operator.pem", key = "{tls}/operator-key.pem", ca = "{tls}/ca.pem" }}',
+        "name=node",
         f"qemu={os.environ['QEMU']}",
         f"data={folder}/machines",
     ]
@@ -163,6 +165,43 @@ def check_dashboard(node: Node, client: Client) -> None:
     print(f"all {len(queries)} queries of the dashboard have data")
 
 
+def check_operator(node: Node, client: Client) -> None:
+    """Two operators run. The host of machines has the name of the only node."""
+    call, pools = node.plane.call, f"/apis/novaflow.dev/v1/namespaces/{NAMESPACE}/workerpools"
+    pool = f"{pools}/extra"
+
+    def until_workers(count: int) -> None:
+        wanted = {"wanted": count, "replicas": count, "workers": count}
+        until(f"{count} workers", lambda: wanted.items() <= call(pool)["status"].items())
+
+    def states() -> set[str]:
+        both = client.call("workers")["workers"] + client.call("machine-hosts")["hosts"]
+        return {it["state"] for it in both} - {"GONE"}
+
+    head = {"apiVersion": "novaflow.dev/v1", "kind": "WorkerPool", "metadata": {"name": "extra"}}
+    call(pools, head | {"spec": {"template": "lrge", "slots": 1}})
+    until("the problem", lambda: "no workers.lrge" in str(call(pool).get("status")))
+    for wrong in [{"replicas": -1}, {"autoscale": {"min": 3, "max": 2}}]:
+        with unittest.TestCase().assertRaisesRegex(OSError, "422"):
+            call(pool, {"spec": wrong}, "PATCH")
+    call(pool, {"spec": {"template": "large"}}, "PATCH")
+    call(f"{pool}/scale", {"spec": {"replicas": 2}}, "PATCH")
+    until_workers(2)
+    call(pool, {"spec": {"autoscale": {"max": 2, "cooldownSeconds": 5}}}, "PATCH")
+    until_workers(0)
+    spec = {"do": [{"id": "a", "type": "task", "kind": "noop", "pool": "extra"}]}
+    client.call("workflows", {"apiVersion": "nova/v1", "kind": "Workflow", "metadata": {"name": "extra"}, "spec": spec})
+    execution = client.call("executions", {"workflow": "extra"})["id"]
+    until("a worker for the task", lambda: client.call(f"executions/{execution}")["state"] == "COMPLETED")
+    call(pool, method="DELETE")
+    until("the end of the pool", lambda: not node.running("nova-pool") and "extra" not in str(client.call("pools")))
+    call("/api/v1/nodes", {"metadata": {"name": "node"}, "spec": {"unschedulable": True}})
+    until("the drain", lambda: states() == {"DRAINING", "drained"})
+    call("/api/v1/nodes/node", {"spec": {"unschedulable": False}}, "PATCH")
+    until("the end of the drain", lambda: states() == {"CONNECTED", "ready"})
+    print("the operators have scaled a pool to zero and back, and drained a node")
+
+
 def main(folder: Path, nova: Path) -> None:
     plane = ControlPlane(folder)
     start_kafka(plane, folder, nova)
@@ -172,6 +211,7 @@ def main(folder: Path, nova: Path) -> None:
     client.start()
     assert run("curl", "-sko/dev/null", "-w%{http_code}", f"https://{API}:7700/api/v1/workflows") == "401"
     check_dashboard(node, client)
+    check_operator(node, client)
     upgrade: list[str | Path] = ["upgrade", "nova", CHART, "--reuse-values"]
     refused(node, "cannot change after the installation", *upgrade, "--set=shards=8")
     order = change_version(node, "new", *upgrade, "--set=image.tag=new")

@@ -15,9 +15,9 @@ T = TypeVar("T")
 Json = dict[str, Any]
 ROOT = Path(__file__).resolve().parents[2]
 NAMESPACE = "flows"
-# The address of the bridge, at which pods reach Kafka.
+# The address of the bridge, at which pods reach Kafka and the API server.
 NODE = "10.99.0.1"
-SERVER = "https://127.0.0.1:6443"
+SERVER = f"https://{NODE}:6443"
 UNVERIFIED = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 UNVERIFIED.check_hostname, UNVERIFIED.verify_mode = False, ssl.CERT_NONE
 
@@ -72,8 +72,8 @@ class ControlPlane:
             users: [{{ name: admin, user: {{ token: "{self.token}" }} }}]""")
         os.environ["KUBECONFIG"] = str(config)
         spawn(folder / "etcd.log", "etcd", f"--data-dir={folder}/etcd")
-        flags = f"""--etcd-servers=http://127.0.0.1:2379 --bind-address=127.0.0.1 --advertise-address={NODE}
-            --cert-dir={folder} --token-auth-file={tokens} --service-cluster-ip-range=10.96.0.0/16
+        flags = f"""--etcd-servers=http://127.0.0.1:2379 --bind-address={NODE} --advertise-address={NODE}
+            --authorization-mode=RBAC --cert-dir={folder} --token-auth-file={tokens} --service-cluster-ip-range=10.96.0.0/16
             --service-account-issuer=test --service-account-key-file={key} --service-account-signing-key-file={key}"""
         spawn(folder / "apiserver.log", "kube-apiserver", *flags.split())
         labels = {"pod-security.kubernetes.io/enforce": "restricted"}

@@ -103,6 +103,10 @@ class Pod(threading.Thread):
         elif source := volume.get("secret"):
             files = self.secret(source["secretName"])
             files = {item["path"]: files[item["key"]] for item in source.get("items", [])} or files
+        elif volume["name"].startswith("kube-api-access"):
+            granted = self.node.plane.call(f"serviceaccounts/{self.spec['serviceAccountName']}/token", {"spec": {}})
+            authority = (self.node.folder / "apiserver.crt").read_text()
+            files = {"token": granted["status"]["token"], "namespace": NAMESPACE, "ca.crt": authority}
         folder.mkdir(parents=True, exist_ok=True)
         for name, text in files.items():
             (folder / name).write_text(text)
@@ -112,6 +116,7 @@ class Pod(threading.Thread):
 
     def command(self, container: Json, words: list[str]) -> list[str]:
         variables = {"PATH": "/image:/usr/bin"} | self.node.images[container["image"]]
+        variables |= {"KUBERNETES_SERVICE_HOST": NODE, "KUBERNETES_SERVICE_PORT": "6443"}
         fields = {f"metadata.labels['{key}']": value for key, value in self.labels.items()} | {
             "metadata.name": self.name
         }

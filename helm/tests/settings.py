@@ -13,7 +13,7 @@ def main(nova: str, folder: str) -> None:
     files = {it["metadata"]["name"]: it["data"] for it in manifests if it["kind"] == "ConfigMap"}
     workloads = [it for it in manifests if it["kind"] in ("StatefulSet", "Deployment")]
     replaced = {"/etc/nova/config": folder, "$(POD_INDEX)": "0", "$(POD_NAME)": "pod"}
-    assert len(workloads) == 6
+    assert len(workloads) == 7
     for workload in workloads:
         for name, text in files[workload["metadata"]["name"]].items():
             Path(folder, name).write_text(text)

@@ -11,3 +11,4 @@ trigger: { replicas: 1 }
 workers:
   large: { replicas: 1, config: { slots: 8, http_rate: 2.5, labels: { example.test/size: large } } }
 monitoring: { dashboard: true }
+operator: { replicas: 2 }

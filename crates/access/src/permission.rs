@@ -50,7 +50,7 @@ permissions! {
     ExecutionsRead = "executions.read",
     /// Start executions.
     ExecutionsStart = "executions.start",
-    /// Cancel, suspend, resume and rerun executions, and send signals.
+    /// Cancel, suspend, resume and rerun executions, pause workflows and namespaces, and send signals.
     ExecutionsControl = "executions.control",
     /// Erase the data of executions.
     ExecutionsErase = "executions.erase",
@@ -68,9 +68,11 @@ permissions! {
     WorkersRead = "workers.read",
     /// Drain workers.
     WorkersDrain = "workers.drain",
+    /// Scale and pause pools, and set their weights and limits.
+    PoolsWrite = "pools.write",
     /// Read the metrics of the API server.
     MetricsRead = "metrics.read",
-    /// Create, change and delete namespaces.
+    /// Create, change and delete namespaces, and set their quotas.
     NamespacesWrite = "namespaces.write",
     /// List API keys.
     KeysRead = "keys.read",
@@ -179,6 +181,7 @@ fn weakest(permission: Permission) -> Role {
         | Permission::SecretsRead
         | Permission::MachinesWrite => Role::Editor,
         Permission::WorkersDrain
+        | Permission::PoolsWrite
         | Permission::NamespacesWrite
         | Permission::KeysRead
         | Permission::KeysWrite

@@ -114,6 +114,7 @@ fn later(typed: &str) -> Result<String, Failed> {
 /// `nova namespace`.
 pub async fn namespace(rest: &Rest, namespace: Namespace, format: Format) -> Result<(), Failed> {
     match namespace {
+        Namespace::Pause(change) => return crate::pools::pause(rest, "namespace", change).await,
         Namespace::List => {
             let body = rest.with_list(rest.get("/namespaces").await?, "namespaces")?;
             if !print::machine(&body, format)? {

@@ -6,7 +6,7 @@ use reqwest::header::HeaderValue;
 use crate::error::Failed;
 
 /// A valid address of an api.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Address {
     /// The address without a trailing slash and without `/api/v1`.
     pub url: String,

@@ -136,23 +136,8 @@ pub async fn run(admin: Admin, format: Format) -> Result<(), Failed> {
             Ok(())
         }
         Admin::Certs(certs) => certs::run(&certs),
-        Admin::RebuildHistory { config, yes } => {
-            let config: nova_api::Config = nova_service_kit::config::load(
-                Some(&config),
-                "NOVA_API_",
-                std::env::vars(),
-                &[],
-                nova_api::Config::problems,
-            )
-            .map_err(|error| Failed::Usage(chain(&error)))?;
-            confirm(&format!("Delete the history {} and read all events again?", config.history.display()), yes)?;
-            let cluster = nova_wire::ClusterId::of_name(&config.cluster);
-            let history = nova_history::History::open(&config.history, cluster).await;
-            let history = history.map_err(|error| Failed::unreachable(&error))?;
-            history.clear().await.map_err(|error| Failed::unreachable(&error))?;
-            println!("{} is empty; the api fills it at its next start", config.history.display());
-            Ok(())
-        }
+        Admin::RebuildHistory { config, yes } => crate::history::rebuild(&config, yes).await,
+        Admin::MoveHistory { config } => crate::history::move_to_postgres(&config).await,
     }
 }
 

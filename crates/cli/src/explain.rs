@@ -1,18 +1,19 @@
 //! `nova explain`.
 
+use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::args::Format;
 use crate::error::Failed;
 use crate::print::{self, text};
 use crate::rest::Rest;
-use crate::{ids, show, vm};
+use crate::{ids, vm};
 
 /// `nova explain`.
 pub async fn run(rest: &Rest, subject: &str, format: Format) -> Result<(), Failed> {
     let findings = match subject.strip_prefix("vm/") {
         Some(name) => vec![machine(rest, name).await?],
-        None => execution(rest, &ids::execution(rest, subject).await?).await?,
+        None => execution(rest, subject).await?,
     };
     if print::machine(&json!({ "findings": findings }), format)? {
         return Ok(());
@@ -35,16 +36,19 @@ async fn machine(rest: &Rest, name: &str) -> Result<Value, Failed> {
     Ok(json!({ "subject": format!("vm/{name}"), "text": text, "refused": placement["refused"] }))
 }
 
-async fn execution(rest: &Rest, id: &str) -> Result<Vec<Value>, Failed> {
-    let execution = rest.get(&format!("/executions/{id}")).await?;
-    let finding = |subject: String, it: &Value, note: String| {
-        let text = format!("is {}{}{note}", text(it, "state").to_lowercase(), if note.is_empty() { "" } else { ": " });
-        json!({ "subject": subject, "text": text })
-    };
-    let mut findings = vec![finding(format!("execution {id}"), &execution, print::error(&execution["error"]))];
-    let nodes = execution["nodes"].as_array().into_iter().flatten();
-    let open = nodes.filter(|node| node["endedAt"].is_null() && node["state"] != "PENDING");
-    findings.extend(open.map(|node| finding(format!("node {}", text(node, "path")), node, show::note(node))));
+async fn execution(rest: &Rest, subject: &str) -> Result<Vec<Value>, Failed> {
+    let (typed, node) = subject.split_once('/').map_or((subject, None), |(id, node)| (id, Some(node)));
+    let id = ids::execution(rest, typed).await?;
+    let request = rest.request(Method::GET, &format!("/executions/{id}/explain")).query(&[("node", node)]);
+    let (_, body) = rest.send(request).await?;
+    let mut findings = body["findings"].as_array().cloned().unwrap_or_default();
+    for it in &mut findings {
+        it["subject"] =
+            json!(if it["node"] == "" { format!("execution {id}") } else { format!("node {}", text(it, "node")) });
+    }
+    if body["omitted"] != 0 {
+        eprintln!("{} further nodes are left out", body["omitted"]);
+    }
     let machines = match vm::all(rest).await {
         // The caller may not be allowed to see machines.
         Err(Failed::Problem { .. }) => Vec::new(),

@@ -19,6 +19,7 @@ pub async fn list(rest: &Rest, list: &List, format: Format) -> Result<(), Failed
         ListKind::Executions => executions(rest, list, format).await,
         ListKind::Workflows => workflows(rest, format).await,
         ListKind::Triggers => triggers::list(rest, format).await,
+        ListKind::Pauses => crate::pools::pauses(rest, format).await,
         ListKind::Workers => workers(rest, format).await,
     }
 }

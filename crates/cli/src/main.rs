@@ -24,6 +24,7 @@ mod exact;
 mod explain;
 mod files;
 mod graph;
+mod history;
 mod ids;
 mod input;
 mod kinds;
@@ -32,6 +33,7 @@ mod live;
 mod logs;
 mod members;
 mod moments;
+mod pools;
 mod print;
 #[cfg(test)]
 mod reference;
@@ -41,7 +43,9 @@ mod run;
 mod secrets;
 mod serve;
 mod show;
+mod top;
 mod triggers;
+mod usage;
 mod vm;
 mod workflow_tests;
 
@@ -126,6 +130,11 @@ async fn run(cli: Cli) -> Result<ExitCode, Failed> {
         Command::Signal(signal) => commands::signal(&rest()?, &signal).await.map(done),
         Command::Approval(approval) => approvals::run(&rest()?, approval, format).await.map(done),
         Command::Worker(worker) => commands::worker(&rest()?, worker, format).await.map(done),
+        Command::Pool(pool) => pools::run(&rest()?, pool, format).await.map(done),
+        Command::Workflow(change) => pools::pause(&rest()?, "workflow", change).await.map(done),
+        Command::Top => top::run(&rest()?, format).await.map(done),
+        Command::Usage(usage) => usage::run(&rest()?, &usage, format).await.map(done),
+        Command::Quota(quota) => usage::quota(&rest()?, quota, format).await.map(done),
         Command::Trigger(trigger) => triggers::run(&rest()?, trigger, format).await.map(done),
         Command::Vm(vm) => vm::run(&rest()?, vm, format).await.map(done),
         Command::Explain { subject } => explain::run(&rest()?, &subject, format).await.map(done),

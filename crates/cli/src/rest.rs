@@ -77,6 +77,13 @@ impl Rest {
         self.client.request(method, url).header("nova-namespace", &self.namespace)
     }
 
+    /// A client of the same api for another namespace.
+    pub fn in_namespace(&self, namespace: &str) -> Result<Self, Failed> {
+        let namespace =
+            namespace.parse().map_err(|_| Failed::Usage(format!("'{namespace}' is not the name of a namespace")))?;
+        Ok(Self { client: self.client.clone(), address: self.address.clone(), namespace, may_start: false.into() })
+    }
+
     /// The namespace of the requests.
     pub fn namespace(&self) -> &str {
         self.namespace.to_str().unwrap_or_default()

@@ -96,6 +96,10 @@ pub async fn run(serve: Serve) -> Result<(), Failed> {
         Service::Api => api(&serve).await,
         Service::Trigger => trigger(&serve).await,
         Service::Machines => machines(&serve).await,
+        #[cfg(feature = "kubernetes")]
+        Service::Operator => operator(&serve).await,
+        #[cfg(not(feature = "kubernetes"))]
+        Service::Operator => Err(Failed::Usage("this build lacks the feature `kubernetes`: use `make build`".into())),
     }
 }
 
@@ -188,6 +192,21 @@ async fn machines(serve: &Serve) -> Result<(), Failed> {
     let agent = nova_machines::Agent::start(config, coordinators, payloads).await.map_err(stopped)?;
     observed(address, "machines", &telemetry, ready, &stop);
     agent.run(stop).await;
+    telemetry.shutdown();
+    Ok(())
+}
+
+#[cfg(feature = "kubernetes")]
+async fn operator(serve: &Serve) -> Result<(), Failed> {
+    let Some(config) = config(serve, "NOVA_OPERATOR_", nova_operator::Config::problems)? else { return Ok(()) };
+    let telemetry = telemetry("operator", serve, &config.trace)?;
+    let stop = stop_on_signal();
+    let coordinators = coordinators(&config.coordinators, &config.tls, &stop)?;
+    let operator = nova_operator::Operator::new(&config, coordinators).await.map_err(stopped)?;
+    let health = operator.health();
+    let ready: observe::Ready = Arc::new(move || Box::pin(std::future::ready(health.borrow().clone())));
+    observed(config.observe, "operator", &telemetry, ready, &stop);
+    stop.run_until_cancelled(operator.run()).await;
     telemetry.shutdown();
     Ok(())
 }

@@ -6,6 +6,7 @@
 
 pub mod load;
 pub mod machines;
+pub mod pools;
 pub mod records;
 pub mod secrets;
 pub mod settings;

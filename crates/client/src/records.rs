@@ -209,6 +209,22 @@ impl<T: Record> Records<T> {
         Ok(self.known.read().all.get(key).map(|(stored, _)| stored) == value.as_ref())
     }
 
+    /// Creates, replaces or removes a record, and returns the previous one. `update` may be called several times.
+    ///
+    /// # Errors
+    /// See [`RecordError`].
+    pub async fn update(&self, key: &Key, update: impl Fn(Option<T>) -> Option<T>) -> Result<Option<T>, RecordError> {
+        self.refresh().await?;
+        for _ in 0..TRIES {
+            let old = self.get(key).as_deref().cloned();
+            let new = update(old.clone());
+            if new == old || self.swap(key, old.as_ref(), new).await? {
+                return Ok(old);
+            }
+        }
+        Err(RecordError::Busy)
+    }
+
     /// Changes a record, and returns the result. `change` may be called several times, each time with the newest record.
     ///
     /// # Errors

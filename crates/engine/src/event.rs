@@ -292,4 +292,10 @@ pub enum Event {
     BusReplaced,
     /// The feature level was raised.
     LevelRaised(u32),
+    /// Whether the suspension of an execution ends with its pause.
+    SuspendedByPause(ExecutionId, bool),
+    /// A limit holds back the task with this key, which was queued at this time.
+    HeldBack(At, QueueKey, TimeMs),
+    /// An attempt has used so many milliseconds of CPU time.
+    CpuUsed(At, u32),
 }

@@ -175,6 +175,15 @@ impl Executions {
         self.parked.pieces().flat_map(Packs::iter).map(|(id, _)| id)
     }
 
+    /// The first `most` ids from this one on, in order.
+    pub(crate) fn ids_from(&self, from: ExecutionId, most: usize) -> Vec<ExecutionId> {
+        let both = self.live.keys_from(&from).take(most).chain(self.parked.keys_from(&from).take(most));
+        let mut ids: Vec<_> = both.copied().collect();
+        ids.sort_unstable();
+        ids.truncate(most);
+        ids
+    }
+
     /// The first live executions, at most `most`.
     pub(crate) fn some_live(&self, most: usize) -> impl Iterator<Item = &Execution> {
         self.live.values().take(most).map(AsRef::as_ref)

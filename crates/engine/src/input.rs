@@ -312,6 +312,8 @@ pub struct TaskResult {
     pub lease: LeaseRef,
     /// How the attempt ended.
     pub outcome: TaskOutcome,
+    /// CPU time of its processes, in milliseconds.
+    pub cpu_ms: u32,
 }
 
 /// How an attempt ended.

@@ -46,6 +46,7 @@ mod park;
 pub mod payload;
 mod phase;
 mod pieces;
+pub mod policies;
 mod progress;
 pub mod quarantine;
 mod queue;

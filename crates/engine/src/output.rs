@@ -284,6 +284,11 @@ pub enum Rejection {
         /// Names the field and what is allowed.
         what: Box<str>,
     },
+    /// A quota of the namespace or workflow is used up.
+    QuotaUsage {
+        /// End of its period.
+        until: TimeMs,
+    },
 }
 
 /// How an execution ended.
@@ -430,6 +435,13 @@ pub enum ExecutionEvent {
     Ended(Outcome),
     /// The submission was rejected. This is the only event of its id (rule 33).
     Rejected(Rejection),
+    /// The processes of an attempt have used CPU time.
+    CpuUsed {
+        /// The node.
+        node: NodeRef,
+        /// The time in milliseconds.
+        ms: u32,
+    },
 }
 
 /// Error of a node whose output was replaced by its fallback value; for display only.

@@ -86,6 +86,13 @@ impl<P: Piece> Pieces<P> {
         self.groups.iter().flat_map(|(_, group)| group.iter().map(|(_, piece)| &**piece))
     }
 
+    /// The keys from this one on, in order.
+    pub(crate) fn keys_from(&self, from: &P::Key) -> impl Iterator<Item = &P::Key> {
+        let (Ok(place) | Err(place)) = self.search(|known| known.cmp(from));
+        let pieces = self.groups.range(place.group..).flat_map(|(_, group)| group.iter()).skip(place.piece);
+        pieces.flat_map(|(_, piece)| piece.keys()).skip(place.at)
+    }
+
     pub(crate) fn pieces_len(&self) -> usize {
         self.groups.iter().map(|(_, group)| group.len()).sum()
     }

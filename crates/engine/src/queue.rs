@@ -3,12 +3,15 @@
 //! A free slot goes to the namespace that uses the fewest slots of the pool. If several namespaces use equally few, it
 //! goes to the one whose last slot was assigned the longest ago. This is max-min fairness over the slots *in use*, not
 //! over the requested ones, and round-robin if there are fewer slots than namespaces. A namespace with many tasks
-//! therefore cannot keep the others waiting.
+//! therefore cannot keep the others waiting. Slots in use are divided by the weight of the namespace, which is 1 by default.
 //!
 //! Within a namespace, the highest priority goes first, then the execution that began first. Executions are finished
 //! before more are begun, because an overload would otherwise begin all of them and finish none. This head start is
 //! limited to [`limits::HEAD_START_MS`], so that an execution that never stops creating tasks cannot delay younger ones
 //! for longer.
+
+mod held;
+mod report;
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -18,6 +21,8 @@ use std::sync::Arc;
 
 use nova_program::NodeIx;
 
+pub use self::report::Backlog;
+use crate::derived::Derived;
 use crate::ids::{ExecutionId, ScopeId, TimeMs};
 use crate::limits;
 use crate::quarantine::{AddedField, Lines};
@@ -97,11 +102,24 @@ pub struct Queued {
 }
 
 /// Order in which namespaces get slots: by slots in use, then by the time of the last slot, then by name.
-type Turn = (u32, u64, Arc<str>);
+type Turn = (Load, u64, Arc<str>);
+
+/// Slots in use divided by the weight, with 32 binary places.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Load(u64);
+
+// Builds without weights hash the number of slots.
+impl Hash for Load {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_u32((self.0 >> 32) as u32);
+    }
+}
 
 /// Usage of a pool by a namespace.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Hash)]
 struct Share {
+    /// Follows from the policies; 0 counts as 1.
+    weight: Derived<u32>,
     /// Slots in use. Follows from the leases.
     used: u32,
     /// Sequence number of the last slot that the namespace got; 0 if it never got one.
@@ -110,7 +128,7 @@ struct Share {
 
 impl Share {
     fn turn(self, namespace: &Arc<str>) -> Turn {
-        (self.used, self.served, Arc::clone(namespace))
+        (Load((u64::from(self.used) << 32) / u64::from(self.weight.0.max(1))), self.served, Arc::clone(namespace))
     }
 }
 
@@ -123,6 +141,7 @@ pub struct Queue {
     classes: Classes,
     /// Quarantined tasks, which are assigned separately.
     pub(crate) quarantined: AddedField<Lines>,
+    held: AddedField<held::Held>,
     shares: Shares,
     /// Sequence number of the last slot that was assigned.
     served: u64,
@@ -270,6 +289,9 @@ impl Queue {
 
     /// Removes a task, if it is there.
     pub(crate) fn remove(&mut self, class: (&str, &str), namespace: &Arc<str>, key: QueueKey) {
+        if self.has_held() && self.remove_held(key) {
+            return;
+        }
         let Self { classes, shares, len, quarantined, .. } = self;
         if key.quarantine() > 0 {
             let of = (key.quarantine(), (class.0.into(), class.1.into()));
@@ -308,7 +330,7 @@ impl Queue {
     pub(crate) fn slot_begun(&mut self, pool: &Arc<str>, namespace: &Arc<str>) {
         self.served += 1;
         let served = self.served;
-        self.change_share(pool, namespace, |share| Share { used: share.used + 1, served });
+        self.change_share(pool, namespace, |share| Share { used: share.used + 1, served, ..share });
     }
 
     /// Records that a namespace released a slot of a pool.
@@ -349,20 +371,33 @@ impl Queue {
     pub fn restored(all: impl Iterator<Item = (Arc<str>, Arc<str>, u64)>, served: u64) -> Self {
         let mut own = Self { served, ..Self::default() };
         for (pool, namespace, served) in all {
-            own.shares.entry(pool).or_default().insert(namespace, Share { used: 0, served });
+            own.shares.entry(pool).or_default().insert(namespace, Share { served, ..Share::default() });
         }
         own
     }
 
     /// Recounts the slots in use. `slots` contains the pool and the namespace of each of them.
     pub(crate) fn recount(&mut self, slots: impl Iterator<Item = (Arc<str>, Arc<str>)>) {
-        let Self { classes, shares, .. } = self;
+        let shares = &mut self.shares;
         shares.values_mut().flat_map(BTreeMap::values_mut).for_each(|share| share.used = 0);
         for (pool, namespace) in slots {
             shares.entry(pool).or_default().entry(namespace).or_default().used += 1;
         }
-        for ((pool, _), waiting) in &mut classes.0 {
-            waiting.order(|namespace| share_in(shares, pool, namespace).turn(namespace));
+        self.reorder();
+    }
+
+    /// Replaces all weights. Each comes with its pool and namespace.
+    pub(crate) fn set_weights<'a>(&mut self, weights: impl Iterator<Item = (&'a str, &'a str, u32)>) {
+        self.shares.values_mut().flat_map(BTreeMap::values_mut).for_each(|share| share.weight.0 = 0);
+        for (pool, namespace, weight) in weights {
+            self.shares.entry(pool.into()).or_default().entry(namespace.into()).or_default().weight.0 = weight;
+        }
+        self.reorder();
+    }
+
+    fn reorder(&mut self) {
+        for ((pool, _), waiting) in &mut self.classes.0 {
+            waiting.order(|namespace| share_in(&self.shares, pool, namespace).turn(namespace));
         }
     }
 
@@ -399,16 +434,6 @@ impl Queue {
         next
     }
 
-    /// Number of waiting tasks per class.
-    pub fn waiting(&self) -> impl Iterator<Item = (&Class, u64)> {
-        let lines =
-            self.classes.0.iter().flat_map(|(class, waiting)| waiting.lines.values().map(move |it| (class, it.len())));
-        let quarantined = self.quarantined.0.iter().map(|((_, class), line)| (class, line.len()));
-        let mut all: BTreeMap<&Class, u64> = BTreeMap::new();
-        lines.chain(quarantined).for_each(|(class, tasks)| *all.entry(class).or_default() += tasks as u64);
-        all.into_iter()
-    }
-
     /// All tasks, with class, namespace and key.
     pub fn iter(&self) -> impl Iterator<Item = (&Class, &Arc<str>, QueueKey, &Queued)> {
         let quarantined = self.quarantined.0.iter().flat_map(|((_, class), line)| {
@@ -420,10 +445,13 @@ impl Queue {
                 line.iter().map(move |(at, queued)| (class, namespace, key(at), queued))
             })
         });
-        others.chain(quarantined)
+        let held = self.held.0.iter().flat_map(|((class, namespace, _), line)| {
+            line.iter().map(move |(key, queued)| (class, namespace, *key, queued))
+        });
+        others.chain(quarantined).chain(held)
     }
 
-    /// Time at which the task was queued that has waited longest.
+    /// Time at which the task was queued that has waited longest. Those that are held back do not count.
     #[must_use]
     pub fn oldest(&self) -> Option<TimeMs> {
         let quarantined = self.quarantined.0.values().flat_map(BTreeMap::values);
@@ -443,6 +471,7 @@ impl Queue {
     /// Estimated memory, in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.classes.0.values().flat_map(|waiting| waiting.lines.values()).map(Sorted::bytes).sum()
+        let lines = self.classes.0.values().flat_map(|waiting| waiting.lines.values());
+        lines.map(Sorted::bytes).chain(self.held.0.values().map(Sorted::bytes)).sum()
     }
 }

@@ -46,6 +46,7 @@ impl State {
             Some((Arc::clone(&worker.pool), Arc::clone(&execution.workflow.namespace)))
         });
         self.queue.recount(slots);
+        self.index_policies();
         // Checking the parked executions has unpacked their programs.
         self.catalogue.pack_all();
         for shard in self.shards.iter_mut().map(Arc::make_mut) {

@@ -167,6 +167,16 @@ impl<K: Ord + Clone, V: Clone> Sorted<K, V> {
         if self.0.stands_at(key, hint) { Some(hint) } else { self.0.find(|known| known.cmp(key)) }
     }
 
+    /// The keys from this one on, in order.
+    pub(crate) fn keys_from(&self, from: &K) -> impl Iterator<Item = &K> {
+        self.0.keys_from(from)
+    }
+
+    /// Number of keys below this one. It takes time for each piece, not for each key.
+    pub(crate) fn count_below(&self, key: &K) -> usize {
+        self.len() - self.keys_from(key).count()
+    }
+
     /// The value at a position.
     pub(crate) fn at(&self, place: Place) -> &V {
         &self.0.piece(place).values[place.at]

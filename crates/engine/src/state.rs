@@ -19,6 +19,7 @@ use crate::limiters::{LimiterName, Limiters};
 use crate::limits::Config;
 use crate::output::{ExecutionEvents, Message, NodeState, Subject};
 use crate::payload::{Failure, Payload, TraceContext};
+use crate::policies::Policies;
 use crate::quarantine::{AddedField, Quarantine};
 use crate::rare::Rare;
 use crate::signals::Mailboxes;
@@ -28,7 +29,7 @@ use crate::work::{At, Work};
 
 pub use crate::phase::{AfterUndo, Ending, Handling, HandlingStep, Phase};
 pub use crate::progress::{Arrivals, Called, Check, Items, Limited, Listening, Outputs, Progress, Rounds};
-pub use crate::queue::{Class, QUARANTINED, Queue, QueueKey, Queued};
+pub use crate::queue::{Backlog, Class, QUARANTINED, Queue, QueueKey, Queued};
 pub use crate::scopes::Scopes;
 
 /// The state that the members of a group replicate.
@@ -59,6 +60,8 @@ pub struct State {
     pub queue: Queue,
     /// Limits with a key, and the nodes that wait for them.
     pub limiters: AddedField<Arc<Limiters>>,
+    /// Index of pauses, limits and quotas.
+    pub policies: Derived<Policies>,
     /// Timers that are set.
     pub timers: Timers,
     /// Remaining steps of cascades.
@@ -359,6 +362,8 @@ pub struct Suspension {
     pub since: TimeMs,
     /// Steps that are taken when the execution continues.
     pub work: Vec<Work>,
+    /// Whether it ends by itself when no pause concerns the execution any more.
+    pub by_pause: bool,
 }
 
 impl Execution {

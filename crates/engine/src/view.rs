@@ -94,6 +94,7 @@ impl State {
             workers: Workers::default(),
             queue: Queue::default(),
             limiters: Default::default(),
+            policies: Default::default(),
             timers: Default::default(),
             work: Default::default(),
             pending: Vec::new(),

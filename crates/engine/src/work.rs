@@ -36,6 +36,10 @@ pub enum Work {
     Loop(At),
     /// Suspend an execution that another one has called, or resume it.
     Suspend(ExecutionId, bool),
+    /// Suspend or resume an execution as the pauses demand.
+    Pause(ExecutionId),
+    /// Compare the open executions from this id on with the pauses.
+    Sweep(ExecutionId),
 }
 
 impl Work {
@@ -50,6 +54,8 @@ impl Work {
             | Self::Enter(execution, ..)
             | Self::Settle(execution, _)
             | Self::Suspend(execution, _)
+            | Self::Pause(execution)
+            | Self::Sweep(execution)
             | Self::Stop(execution, ..) => execution,
         }
     }

@@ -9,6 +9,7 @@ mod secrets;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -47,6 +48,8 @@ pub struct Task {
     pub tracestate: Option<String>,
     /// Takes what the task logs, if its executor [writes a log](Executor::writes_log).
     pub log: Log,
+    /// Takes the CPU time of the processes of the task in milliseconds, under the same condition.
+    pub cpu_ms: Option<Arc<AtomicU32>>,
     /// Cancelled, together with the token of [`Executor::run`], if another worker continues with the task. `None` if its executor
     /// cannot [hand it over](Executor::hands_over).
     pub handed_over: Option<CancellationToken>,

@@ -1,9 +1,12 @@
 //! Reads the event topic and writes it to the tables.
+//!
+//! Every API server reads all events. In a shared database, the one that comes first writes them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use metrics::{counter, gauge, histogram};
 use nova_bus::{Batch, BusError, ReadError, Reader, SharedBus, Topic, event_partition};
 use nova_wire::{ClusterId, v1};
@@ -14,6 +17,8 @@ use tokio_util::sync::CancellationToken;
 use crate::metrics as names;
 use crate::rows::{Positions, Rows};
 use crate::store::{History, HistoryError};
+use crate::usage::Meter;
+use crate::write;
 
 /// Approximate number of records per transaction.
 const RECORDS: usize = 2_000;
@@ -21,7 +26,8 @@ const RECORDS: usize = 2_000;
 const GATHER_MS: (u64, u64) = (3, 50);
 /// Interval between measurements of the lag.
 const LAG_EVERY: Duration = Duration::from_secs(1);
-const PAUSE: Duration = Duration::from_millis(200);
+const PAUSE: Duration = Duration::from_millis(100);
+const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// Maximum number of messages that a slow subscriber can be behind.
 const TOLD: usize = 8_192;
 
@@ -32,6 +38,22 @@ pub struct Told {
     pub at_ms: u64,
     /// The events of one execution.
     pub happened: Arc<v1::ExecutionEvents>,
+}
+
+/// Adds labels to new executions before they are written.
+pub trait Labeller: Send + Sync {
+    /// After an error, the events are read again.
+    fn label<'a>(&'a self, messages: &'a mut [Told]) -> BoxFuture<'a, Result<(), String>>;
+}
+
+/// The messages of one transaction.
+#[derive(Default)]
+struct News {
+    told: Vec<Told>,
+    /// Shard and outbox number of each.
+    numbers: Vec<(u32, u64)>,
+    /// The positions that changed.
+    positions: Positions,
 }
 
 /// Reads the event topic. Clones are handles to the same reader.
@@ -46,7 +68,13 @@ pub struct Ingester {
 impl Ingester {
     /// Starts reading after the last event in the tables.
     #[must_use]
-    pub fn start(history: History, bus: SharedBus, cluster: ClusterId, stop: CancellationToken) -> Self {
+    pub fn start(
+        history: History,
+        bus: SharedBus,
+        cluster: ClusterId,
+        labeller: Option<Box<dyn Labeller>>,
+        stop: CancellationToken,
+    ) -> Self {
         let (told, _) = broadcast::channel(TOLD);
         let (fresh_sender, fresh) = watch::channel(Instant::now());
         let (next_sender, next) = watch::channel(BTreeMap::new());
@@ -55,6 +83,7 @@ impl Ingester {
             history,
             bus: SharedBus::clone(&bus),
             cluster,
+            labeller,
             told: told.clone(),
             fresh: fresh_sender,
             next: next_sender,
@@ -115,6 +144,7 @@ impl Ingester {
 }
 
 struct Work {
+    labeller: Option<Box<dyn Labeller>>,
     history: History,
     bus: SharedBus,
     cluster: ClusterId,
@@ -125,18 +155,62 @@ struct Work {
 
 impl Work {
     async fn run(self) {
+        let (mut done, mut pause) = (None, PAUSE);
         loop {
-            if let Err(why) = self.read().await {
+            let begun = Instant::now();
+            if let Err(why) = self.read(&mut done).await {
                 tracing::warn!(why, "reading events failed and starts again");
                 counter!(names::RESTARTS).increment(1);
             }
-            tokio::time::sleep(PAUSE).await;
+            pause = if begun.elapsed() > LONGEST_PAUSE { PAUSE } else { (pause * 2).min(LONGEST_PAUSE) };
+            tokio::time::sleep(pause).await;
         }
     }
 
-    async fn read(&self) -> Result<(), String> {
-        let text = |error: HistoryError| format!("{error}: {:?}", std::error::Error::source(&error));
-        let mut positions = self.history.positions().await.map_err(text)?;
+    async fn stored(&self) -> Result<Positions, HistoryError> {
+        self.history.prepare(self.cluster).await?;
+        let mut transaction = self.history.begin_writing().await?;
+        let positions = write::positions(&mut transaction).await?;
+        transaction.commit().await?;
+        Ok(positions)
+    }
+
+    /// Writes the messages that no other server has written. `done` are the positions before them.
+    async fn write(&self, news: &News, done: &Positions, meter: &mut Meter) -> Result<(), HistoryError> {
+        let mut transaction = self.history.begin_writing().await?;
+        let mut rows = Rows { positions: news.positions.clone(), ..Rows::default() };
+        let mut stored = Positions::default();
+        if self.history.is_shared() {
+            stored = write::positions(&mut transaction).await?;
+            if done.seen.iter().any(|(shard, seq)| seq > stored.seen.get(shard).unwrap_or(&0)) {
+                return Err(HistoryError::WentBack);
+            }
+            rows.positions.keep_beyond(&stored);
+        }
+        for (told, (shard, seq)) in news.told.iter().zip(&news.numbers) {
+            if Some(seq) > stored.seen.get(shard) {
+                rows.take(told.at_ms, &told.happened);
+            }
+        }
+        write::insert(&mut transaction, &rows).await?;
+        meter.write(&mut transaction, &rows).await?;
+        Ok(transaction.commit().await?)
+    }
+
+    /// `done` are the positions up to which subscribers have got the events, even if another server has written more.
+    async fn read(&self, done: &mut Option<Positions>) -> Result<(), String> {
+        let text = |error: HistoryError| match std::error::Error::source(&error) {
+            Some(source) => format!("{error}: {source}"),
+            None => error.to_string(),
+        };
+        let stored = self.stored().await.map_err(text)?;
+        let done = done.get_or_insert_with(|| stored.clone());
+        if self.history.is_shared() {
+            done.limit_to(&stored);
+        } else {
+            *done = stored;
+        }
+        let (mut positions, mut meter) = (done.clone(), Meter::default());
         let count = self.bus.partitions(&Topic::Events).await.map_err(|error| error.to_string())?;
         let count = count.ok_or("the event topic does not exist")?;
         let mut reader = self.bus.reader().map_err(|error| error.to_string())?;
@@ -158,14 +232,18 @@ impl Work {
                 lag_at = Instant::now() + LAG_EVERY;
             }
             let Some(batch) = next(&mut *reader, LAG_EVERY).await? else { continue };
-            let (rows, told) = self.gather(batch, gathering(before), &mut *reader, &mut positions).await?;
-            before = told.len();
+            let mut news = self.gather(batch, gathering(before), &mut *reader, &mut positions).await?;
+            before = news.told.len();
+            if let Some(labeller) = &self.labeller {
+                labeller.label(&mut news.told).await?;
+            }
             let begun = Instant::now();
-            self.history.write(&rows).await.map_err(text)?;
+            self.write(&news, done, &mut meter).await.map_err(text)?;
+            done.clone_from(&positions);
             histogram!(names::WRITE_SECONDS).record(begun.elapsed().as_secs_f64());
-            counter!(names::EVENTS).increment(told.len() as u64);
+            counter!(names::EVENTS).increment(before as u64);
             self.tell_next(&positions);
-            for told in told {
+            for told in news.told {
                 // This fails if there are no subscribers.
                 let _ = self.told.send(told);
             }
@@ -182,29 +260,29 @@ impl Work {
         gathering: Duration,
         reader: &mut dyn Reader,
         positions: &mut Positions,
-    ) -> Result<(Rows, Vec<Told>), String> {
-        let (mut rows, mut told) = (Rows::default(), Vec::new());
+    ) -> Result<News, String> {
+        let mut news = News::default();
         let end = Instant::now() + gathering;
         let mut batch = first;
         let mut records = 0;
         loop {
             records += batch.records.len();
-            self.take(&batch, positions, &mut rows, &mut told);
+            self.take(&batch, positions, &mut news);
             let left = end.saturating_duration_since(Instant::now());
             if records >= RECORDS || left.is_zero() {
-                return Ok((rows, told));
+                return Ok(news);
             }
             match next(reader, left).await? {
                 Some(more) => batch = more,
-                None => return Ok((rows, told)),
+                None => return Ok(news),
             }
         }
     }
 
-    fn take(&self, batch: &Batch, positions: &mut Positions, rows: &mut Rows, told: &mut Vec<Told>) {
+    fn take(&self, batch: &Batch, positions: &mut Positions, news: &mut News) {
         for record in &batch.records {
             positions.next.insert(batch.partition, record.offset + 1);
-            rows.positions.next.insert(batch.partition, record.offset + 1);
+            news.positions.next.insert(batch.partition, record.offset + 1);
             let opened = match nova_wire::open(&record.value, self.cluster) {
                 Ok(opened) if opened.kind == v1::RecordKind::Outbox => opened,
                 Ok(_) => continue,
@@ -223,11 +301,11 @@ impl Work {
                 }
                 *seen = message.seq;
                 if let Some(v1::outbox_message::Body::Events(happened)) = message.body {
-                    rows.take(message.at_ms, &happened);
-                    told.push(Told { at_ms: message.at_ms, happened: Arc::new(happened) });
+                    news.numbers.push((opened.shard, message.seq));
+                    news.told.push(Told { at_ms: message.at_ms, happened: Arc::new(happened) });
                 }
             }
-            rows.positions.seen.insert(opened.shard, *seen);
+            news.positions.seen.insert(opened.shard, *seen);
         }
     }
 

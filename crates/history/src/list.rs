@@ -2,8 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use sqlx::{QueryBuilder, Sqlite};
-
+use crate::sql::{Sql, sql};
 use crate::store::{ExecutionRow, History, HistoryError, execution};
 
 /// The states of accepted executions. A rejected submission is not an execution, so it is listed only if its state is
@@ -13,6 +12,9 @@ const STATES: [&str; 5] = ["RUNNING", "SUSPENDED", "COMPLETED", "FAILED", "CANCE
 /// Maximum number of executions in an id range that are compared with the other filters, so that a search for a short
 /// id prefix ends soon. These rows are read completely.
 const IDS: u32 = 20_000;
+
+/// Number of executions with a label from which on it counts as common.
+const COMMON: u64 = 2_000;
 
 /// Selects executions, newest first.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -26,6 +28,8 @@ pub struct Filter {
     pub states: Vec<String>,
     /// Only executions of this workflow.
     pub workflow: Option<String>,
+    /// Labels as `name=value`. They only narrow the search: the caller has to compare them.
+    pub labels: Vec<String>,
     /// Only executions after this one, given by its `started_at_ms` and id.
     pub after: Option<(u64, Vec<u8>)>,
     /// Maximum number of executions.
@@ -38,84 +42,119 @@ impl History {
     /// # Errors
     /// If the database fails.
     pub async fn list(&self, filter: &Filter) -> Result<Vec<ExecutionRow>, HistoryError> {
-        let mut query = QueryBuilder::new("");
-        select(&mut query, filter);
-        let rows = query.build().fetch_all(&self.lists).await?;
+        let rows = self.lists.run(select(filter, self.best_label(filter).await?)).await?;
         rows.iter().map(execution).collect()
+    }
+
+    /// The rarest label of a filter, unless state and workflow are probably the shorter way.
+    async fn best_label<'a>(&self, filter: &'a Filter) -> Result<Option<&'a str>, HistoryError> {
+        let mut counts = Vec::new();
+        for label in &filter.labels {
+            let query = "SELECT count(*) FROM (SELECT 1 FROM labels WHERE namespace = ? AND label = ? \
+                ORDER BY started_at DESC LIMIT ?) AS found";
+            for row in self.lists.run(sql!(query, &*filter.namespace, &**label, COMMON)).await? {
+                counts.push((row.number(0)?, &**label));
+            }
+        }
+        let is_alone = filter.states.is_empty() && filter.workflow.is_none();
+        Ok(counts.into_iter().min().filter(|(count, _)| is_alone || *count < COMMON).map(|(_, label)| label))
+    }
+
+    /// Namespace and name of all workflows with executions that have ended. Rejected submissions have an empty name.
+    ///
+    /// # Errors
+    /// If the database fails.
+    pub async fn workflows(&self) -> Result<Vec<(String, String)>, HistoryError> {
+        let query = "SELECT namespace, workflow FROM executions WHERE state <> 'RUNNING' \
+            AND (namespace, workflow) >= (?, ?) ORDER BY namespace, workflow LIMIT 1";
+        let (mut all, mut from) = (Vec::new(), (String::new(), String::new()));
+        while let Some(row) = self.lists.run(sql!(query, &*from.0, &*from.1)).await?.pop() {
+            all.push((row.get(0)?, row.get(1)?));
+            // No name has a character below the space.
+            from = (row.get(0)?, row.get::<String>(1)? + " ");
+        }
+        Ok(all)
     }
 }
 
 /// Builds the query. It selects only ids first, so that inputs and outputs are read only for the rows of the result.
-fn select(query: &mut QueryBuilder<Sqlite>, filter: &Filter) {
-    query.push("SELECT * FROM executions WHERE namespace = ").push_bind(&filter.namespace);
-    query.push(" AND id IN (SELECT id FROM (");
-    if let Some(ids) = &filter.ids {
-        select_ids(query, filter, ids);
-    } else {
-        select_newest(query, filter);
-    }
-}
-
-/// Merges the newest executions of each state, because the indexes of ended executions contain the state before the
-/// time.
-fn select_newest(query: &mut QueryBuilder<Sqlite>, filter: &Filter) {
-    let wanted: Vec<_> = filter.states.iter().map(String::as_str).collect();
-    for (index, state) in if wanted.is_empty() { &STATES[..] } else { &wanted }.iter().enumerate() {
-        query.push(if index == 0 { "" } else { " UNION ALL " });
-        query.push("SELECT * FROM (SELECT id, started_at FROM executions WHERE namespace = ");
-        query.push_bind(&filter.namespace);
-        // SQLite uses a partial index only if the query repeats its condition literally.
-        if *state == "RUNNING" {
-            query.push(" AND state = 'RUNNING'");
-        } else {
-            query.push(" AND state <> 'RUNNING' AND state = ").push_bind(*state);
-        }
-        if let Some(workflow) = &filter.workflow {
-            query.push(" AND workflow = ").push_bind(workflow);
-        }
-        if let Some((at, id)) = &filter.after {
-            // The first condition is implied by the second, but only the first one can use the index.
-            query.push(" AND started_at <= ").push_bind(*at as i64);
-            query
-                .push(" AND (started_at < ")
-                .push_bind(*at as i64)
-                .push(" OR id > ")
-                .push_bind(id.as_slice())
-                .push(")");
-        }
-        query.push(" ORDER BY started_at DESC, id LIMIT ").push_bind(i64::from(filter.limit)).push(")");
-    }
-    query.push(") ORDER BY started_at DESC, id LIMIT ").push_bind(i64::from(filter.limit));
-    query.push(") ORDER BY started_at DESC, id");
-}
-
-fn select_ids(query: &mut QueryBuilder<Sqlite>, filter: &Filter, ids: &RangeInclusive<[u8; 16]>) {
-    query.push("SELECT id, state, workflow FROM executions WHERE namespace = ").push_bind(&filter.namespace);
-    query.push(" AND id >= ").push_bind(ids.start().to_vec());
-    // Only one upper bound is given, because SQLite uses only one for the index and would scan from there.
-    match &filter.after {
-        Some((_, id)) if id[..] <= ids.end()[..] => query.push(" AND id < ").push_bind(id.as_slice()),
-        _ => query.push(" AND id <= ").push_bind(ids.end().to_vec()),
+fn select<'a>(filter: &'a Filter, label: Option<&'a str>) -> Sql<'a> {
+    let mut query = sql!("SELECT * FROM executions WHERE namespace = ? AND id IN (", &*filter.namespace);
+    match (&filter.ids, label) {
+        (Some(ids), _) => query.push(by_ids(filter, ids)).push(sql!(") ORDER BY id DESC")),
+        (None, Some(label)) => query.push(by_label(filter, label)).push(sql!(") ORDER BY started_at DESC, id")),
+        (None, None) => query.push(by_state(filter)).push(sql!(") ORDER BY started_at DESC, id")),
     };
-    query.push(" ORDER BY id DESC LIMIT ").push_bind(IDS).push(") WHERE true");
-    if !filter.states.is_empty() {
-        let mut states = query.push(" AND state IN (").separated(", ");
-        for state in &filter.states {
-            states.push_bind(state);
-        }
-        query.push(")");
+    query
+}
+
+/// Merges the newest executions of each state, because the indexes contain the state before the time.
+fn by_state(filter: &Filter) -> Sql<'_> {
+    let wanted: Vec<_> = filter.states.iter().map(String::as_str).collect();
+    let mut query = sql!("SELECT id FROM (");
+    for (index, state) in if wanted.is_empty() { &STATES[..] } else { &wanted }.iter().enumerate() {
+        query.push(sql!(if index == 0 { "" } else { "UNION ALL" }));
+        query
+            .push(sql!("SELECT * FROM (SELECT id, started_at FROM executions WHERE namespace = ?", &*filter.namespace));
+        // SQLite uses a partial index only if the query repeats its condition literally.
+        query.push(match *state {
+            "RUNNING" => sql!("AND state = 'RUNNING'"),
+            state => sql!("AND state <> 'RUNNING' AND state = ?", state),
+        });
+        query.push(of_workflow(filter)).push(page(filter)).push(sql!(") AS one"));
     }
-    if let Some(workflow) = &filter.workflow {
-        query.push(" AND workflow = ").push_bind(workflow);
-    }
+    query.push(sql!(") AS merged ORDER BY started_at DESC, id LIMIT ?", filter.limit));
+    query
+}
+
+fn by_label<'a>(filter: &'a Filter, label: &'a str) -> Sql<'a> {
+    let mut query = sql!("SELECT id FROM labels WHERE namespace = ? AND label = ?", &*filter.namespace, label);
+    // In this form, both databases begin with the label, and find each execution by its id.
+    query.push(sql!("AND (SELECT true")).push(in_states(filter)).push(of_workflow(filter));
+    query.push(sql!("FROM executions WHERE namespace = labels.namespace AND id = labels.id)")).push(page(filter));
+    query
+}
+
+fn by_ids<'a>(filter: &'a Filter, ids: &'a RangeInclusive<[u8; 16]>) -> Sql<'a> {
+    let query = "SELECT id FROM (SELECT id, state, workflow FROM executions WHERE namespace = ? AND id >= ?";
+    let mut query = sql!(query, &*filter.namespace, &ids.start()[..]);
+    // Only one upper bound is given, because SQLite uses only one for the index and would scan from there.
+    query.push(match &filter.after {
+        Some((_, id)) if id[..] <= ids.end()[..] => sql!("AND id < ?", &id[..]),
+        _ => sql!("AND id <= ?", &ids.end()[..]),
+    });
+    query.push(sql!("ORDER BY id DESC LIMIT ?) AS found WHERE true", IDS));
     // The rows already have the right order. Sorting them again here would force SQLite to read all of them.
-    query.push(" LIMIT ").push_bind(i64::from(filter.limit)).push(") ORDER BY id DESC");
+    query.push(in_states(filter)).push(of_workflow(filter)).push(sql!("LIMIT ?", filter.limit));
+    query
+}
+
+fn in_states(filter: &Filter) -> Sql<'_> {
+    let mut query = sql!(if filter.states.is_empty() { "AND (true" } else { "AND (false" });
+    for state in &filter.states {
+        query.push(sql!("OR state = ?", &**state));
+    }
+    query.push(sql!(")"));
+    query
+}
+
+fn of_workflow(filter: &Filter) -> Sql<'_> {
+    filter.workflow.as_deref().map(|workflow| sql!("AND workflow = ?", workflow)).unwrap_or_default()
+}
+
+fn page(filter: &Filter) -> Sql<'_> {
+    let mut query = Sql::default();
+    if let Some((at, id)) = &filter.after {
+        // Only the first condition can use the index.
+        query.push(sql!("AND started_at <= ? AND (started_at < ? OR id > ?)", *at, *at, &id[..]));
+    }
+    query.push(sql!("ORDER BY started_at DESC, id LIMIT ?", filter.limit));
+    query
 }
 
 #[cfg(test)]
 mod tests {
     use nova_wire::ClusterId;
-    use sqlx::Row;
     use tempfile::TempDir;
 
     use super::*;
@@ -145,12 +184,12 @@ mod tests {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let history = open(&folder).await;
         for filter in filters() {
-            let mut query = QueryBuilder::new("EXPLAIN QUERY PLAN ");
-            select(&mut query, &filter);
-            let bounds = query.sql().as_str().matches(" AND id <").count();
+            let mut query = sql!("EXPLAIN QUERY PLAN");
+            query.push(select(&filter, None));
+            let bounds = query.text.matches(" AND id <").count();
             assert_eq!(bounds, usize::from(filter.ids.is_some()), "{filter:?}");
-            let plan = query.build().fetch_all(&history.lists).await.expect("it is explained");
-            let plan: Vec<String> = plan.iter().map(|row| row.get("detail")).collect();
+            let plan = history.lists.run(query).await.expect("it is explained");
+            let plan: Vec<String> = plan.iter().map(|row| row.get(3).expect("a step")).collect();
             let steps = plan.iter().filter_map(|step| step.strip_prefix("SEARCH executions USING "));
             let (rows, found): (Vec<_>, Vec<_>) = steps.partition(|step| step.ends_with("(namespace=? AND id=?)"));
             let after = if filter.after.is_some() { " AND started_at<?" } else { "" };
@@ -232,8 +271,8 @@ mod tests {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let history = open(&folder).await;
         let mut busy = Vec::new();
-        for _ in 0..history.lists.options().get_max_connections() {
-            busy.push(history.lists.acquire().await.expect("a connection"));
+        for _ in 0..crate::store::CONNECTIONS {
+            busy.push(history.lists.begin().await.expect("a connection"));
         }
         let rows = Rows { executions: [(vec![1; 16], row("order", 1, "COMPLETED"))].into(), ..Rows::default() };
         history.write(&rows).await.expect("it is written");

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use sqlx::Row;
-
+use crate::sql::sql;
 use crate::store::{History, HistoryError};
 
 impl History {
@@ -12,27 +11,35 @@ impl History {
     /// # Errors
     /// If the database fails.
     pub async fn reruns(&self, namespace: &str, ids: &[String]) -> Result<BTreeMap<String, Vec<u8>>, HistoryError> {
-        if ids.is_empty() {
-            return Ok(BTreeMap::new());
-        }
         // The name of the caller may follow, after a `/`, which is the character before `0`.
-        // The bounds repeat the condition of the index literally, because SQLite could not use it otherwise.
-        let rows = sqlx::query(
-            "SELECT wanted.value, (SELECT id FROM executions INDEXED BY executions_by_rerun WHERE namespace = ?1 \
-             AND started_by >= 'rerun:' || wanted.value AND started_by < 'rerun:' || wanted.value || '0' AND started_by >= 'rerun:' AND started_by < 'rerun;' \
-             ORDER BY started_at DESC LIMIT 1) FROM json_each(?2) AS wanted",
-        )
-        .bind(namespace)
-        .bind(serde_json::json!(ids).to_string())
-        .fetch_all(&self.lists)
-        .await?;
-        let mut reruns = BTreeMap::new();
-        for row in &rows {
-            if let Some(rerun) = row.try_get::<Option<Vec<u8>>, _>(1)? {
-                reruns.insert(row.try_get(0)?, rerun);
+        let condition = "started_by >= 'rerun:' || wanted.value AND started_by < 'rerun:' || wanted.value || '0' \
+            AND started_by >= 'rerun:' AND started_by < 'rerun;'";
+        self.newest_of_each(namespace, &serde_json::json!(ids), "INDEXED BY executions_by_rerun", condition).await
+    }
+
+    /// For each text of a list, the newest execution that meets a condition, which must repeat that of its index literally.
+    pub(crate) async fn newest_of_each(
+        &self,
+        namespace: &str,
+        wanted: &serde_json::Value,
+        index: &'static str,
+        condition: &'static str,
+    ) -> Result<BTreeMap<String, Vec<u8>>, HistoryError> {
+        let (index, list) = match self.is_shared() {
+            true => ("", "json_array_elements_text(CAST(? AS JSON)) AS wanted (value)"),
+            false => (index, "json_each(?) AS wanted"),
+        };
+        let wanted = wanted.to_string();
+        let mut query = sql!("SELECT wanted.value, (SELECT id FROM executions");
+        query.push(sql!(index)).push(sql!("WHERE namespace = ? AND", namespace)).push(sql!(condition));
+        query.push(sql!("ORDER BY started_at DESC LIMIT 1) FROM")).push(sql!(list, &*wanted));
+        let mut newest = BTreeMap::new();
+        for row in self.lists.run(query).await? {
+            if let Some(id) = row.get(1)? {
+                newest.insert(row.get(0)?, id);
             }
         }
-        Ok(reruns)
+        Ok(newest)
     }
 }
 

@@ -15,12 +15,27 @@ pub(crate) struct Rows {
 }
 
 /// Positions up to which the event topic was read.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Positions {
     /// Next offset, by partition.
     pub next: BTreeMap<u32, u64>,
     /// Highest outbox message number, by shard (rule 12). Several shards can share a partition.
     pub seen: BTreeMap<u32, u64>,
+}
+
+impl Positions {
+    /// Goes back to `other` wherever that is behind.
+    pub(crate) fn limit_to(&mut self, other: &Self) {
+        for (own, other) in [(&mut self.next, &other.next), (&mut self.seen, &other.seen)] {
+            own.iter_mut().for_each(|(number, at)| *at = other.get(number).map_or(0, |it| *it.min(at)));
+        }
+    }
+
+    /// Removes the positions that `other` has reached.
+    pub(crate) fn keep_beyond(&mut self, other: &Self) {
+        self.next.retain(|partition, at| Some(&*at) > other.next.get(partition));
+        self.seen.retain(|shard, at| Some(&*at) > other.seen.get(shard));
+    }
 }
 
 pub(crate) struct Event {
@@ -38,6 +53,10 @@ pub(crate) struct Execution {
     pub suspension: Option<Suspension>,
     pub ended: Option<Ended>,
     pub events: u64,
+    pub attempts: u64,
+    pub cpu_ms: u64,
+    /// Time of the last event.
+    pub last_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,6 +101,7 @@ impl Rows {
         let id = happened.execution.to_vec();
         let row = self.executions.entry(id.clone()).or_default();
         row.namespace.clone_from(&happened.namespace);
+        row.last_ms = at_ms;
         row.events = happened.first_number + (happened.events.len() as u64).saturating_sub(1);
         for event in &happened.events {
             match &event.kind {
@@ -100,6 +120,8 @@ impl Rows {
                         input: accepted.input.as_ref().map(Message::encode_to_vec).unwrap_or_default(),
                     });
                 }
+                Some(Kind::AttemptStarted(_)) => row.attempts += 1,
+                Some(Kind::CpuUsed(used)) => row.cpu_ms += u64::from(used.ms),
                 Some(Kind::Suspended(_)) => row.suspension = Some(Suspension::Suspended),
                 Some(Kind::Resumed(_)) => row.suspension = Some(Suspension::Resumed),
                 Some(Kind::Ended(outcome)) => {

@@ -11,11 +11,10 @@ use nova_bus::{Batch, Record, SharedBus, Topic};
 use nova_trigger_rules::letter;
 use nova_wire::{ClusterId, v1};
 use prost::Message;
-use sqlx::sqlite::SqliteRow;
-use sqlx::{Connection, QueryBuilder, Row, SqliteConnection};
 
 use crate::metrics as names;
-use crate::store::{History, HistoryError, steps};
+use crate::sql::{Row, flat, sql};
+use crate::store::{History, HistoryError};
 
 /// Number of problems that are kept for each trigger. The newest are kept.
 pub const PROBLEMS: usize = 50;
@@ -108,18 +107,28 @@ fn problem(record: &Record, cluster: ClusterId) -> Option<((String, String), Tri
 
 impl History {
     async fn letters_read(&self) -> Result<Option<u64>, HistoryError> {
-        let query = sqlx::query_scalar::<_, String>("SELECT value FROM meta WHERE key = 'dead_letters'");
-        Ok(query.fetch_optional(&self.pool).await?.and_then(|next| next.parse().ok()))
+        let rows = self.pool.run(sql!("SELECT value FROM meta WHERE key = 'dead_letters'")).await?;
+        Ok(rows.first().and_then(|row| row.get::<&str>(0).ok()?.parse().ok()))
     }
 
     async fn keep(&self, problems: &Problems, next: u64) -> Result<(), HistoryError> {
-        let mut connection = self.pool.acquire().await?;
-        let written = insert(&mut connection, problems, next).await;
-        if written.is_err() {
-            // As with events, it is not known whether the transaction has ended.
-            connection.close_on_drop();
+        let mut to = self.begin_writing().await?;
+        for ((namespace, trigger), all) in problems {
+            let [namespace, trigger] = [namespace, trigger].map(String::as_str);
+            let mut rows = Vec::new();
+            for it in all {
+                let [place, code, message] = [&it.place, &it.code, &it.message].map(|text| text.as_str().into());
+                rows.push([namespace.into(), trigger.into(), it.at_ms.into(), place, code, message]);
+            }
+            to.insert("trigger_problems", flat(&rows), "DO NOTHING").await?;
+            let old = "DELETE FROM trigger_problems WHERE namespace = ? AND trigger_id = ? AND (at, place) NOT IN (SELECT at, \
+                place FROM trigger_problems WHERE namespace = ? AND trigger_id = ? ORDER BY at DESC, place LIMIT ?)";
+            to.run(sql!(old, namespace, trigger, namespace, trigger, PROBLEMS as u64)).await?;
         }
-        written
+        let position =
+            "INSERT INTO meta VALUES ('dead_letters', ?) ON CONFLICT (key) DO UPDATE SET value = excluded.value";
+        to.run(sql!(position, &*next.to_string())).await?;
+        Ok(to.commit().await?)
     }
 
     /// Returns the newest execution of each of these triggers, as 16 bytes. Triggers that never started one are left
@@ -132,24 +141,10 @@ impl History {
         namespace: &str,
         triggers: &[&str],
     ) -> Result<BTreeMap<String, Vec<u8>>, HistoryError> {
-        // The bounds repeat the condition of the index literally. Otherwise, SQLite could not use it, and `INDEXED BY`
-        // would make the query fail.
-        let rows = sqlx::query(
-            "SELECT wanted.value, (SELECT id FROM executions INDEXED BY executions_by_trigger WHERE namespace = ?1 \
-             AND started_by = 'trigger:' || wanted.value AND started_by >= 'trigger:' AND started_by < 'trigger;' \
-             ORDER BY started_at DESC LIMIT 1) FROM json_each(?2) AS wanted",
-        )
-        .bind(namespace)
-        .bind(serde_json::json!(triggers).to_string())
-        .fetch_all(&self.pool)
-        .await?;
-        let mut newest = BTreeMap::new();
-        for row in &rows {
-            if let Some(id) = row.try_get(1)? {
-                newest.insert(row.try_get(0)?, id);
-            }
-        }
-        Ok(newest)
+        let condition =
+            "started_by = 'trigger:' || wanted.value AND started_by >= 'trigger:' AND started_by < 'trigger;'";
+        self.newest_of_each(namespace, &serde_json::json!(triggers), "INDEXED BY executions_by_trigger", condition)
+            .await
     }
 
     /// Returns the newest problem of each trigger of a namespace that has one.
@@ -157,15 +152,10 @@ impl History {
     /// # Errors
     /// If the database fails.
     pub async fn newest_problems(&self, namespace: &str) -> Result<BTreeMap<String, TriggerProblem>, HistoryError> {
-        // With `max`, SQLite takes the other columns from the row with the maximum.
-        let rows = sqlx::query(
-            "SELECT max(at) AS at, place, code, message, trigger_id FROM trigger_problems WHERE namespace = ? \
-             GROUP BY trigger_id",
-        )
-        .bind(namespace)
-        .fetch_all(&self.pool)
-        .await?;
-        rows.iter().map(|row| Ok((row.try_get("trigger_id")?, row_to_problem(row)?))).collect()
+        let query = "SELECT at, place, code, message, trigger_id FROM trigger_problems WHERE namespace = ? AND (trigger_id, at) \
+            IN (SELECT trigger_id, max(at) FROM trigger_problems WHERE namespace = ? GROUP BY trigger_id)";
+        let rows = self.pool.run(sql!(query, namespace, namespace)).await?;
+        rows.iter().map(|row| Ok((row.get(4)?, row_to_problem(row)?))).collect()
     }
 
     /// Returns the problems of a trigger, newest first, at most [`PROBLEMS`].
@@ -173,60 +163,14 @@ impl History {
     /// # Errors
     /// If the database fails.
     pub async fn problems(&self, namespace: &str, trigger: &str) -> Result<Vec<TriggerProblem>, HistoryError> {
-        let rows = sqlx::query(
-            "SELECT at, place, code, message FROM trigger_problems WHERE namespace = ? AND trigger_id = ? \
-             ORDER BY at DESC, place LIMIT ?",
-        )
-        .bind(namespace)
-        .bind(trigger)
-        .bind(PROBLEMS as u32)
-        .fetch_all(&self.pool)
-        .await?;
-        rows.iter().map(row_to_problem).collect()
+        let query = "SELECT at, place, code, message FROM trigger_problems WHERE namespace = ? AND trigger_id = ? \
+            ORDER BY at DESC, place LIMIT ?";
+        self.pool.run(sql!(query, namespace, trigger, PROBLEMS as u64)).await?.iter().map(row_to_problem).collect()
     }
 }
 
-fn row_to_problem(row: &SqliteRow) -> Result<TriggerProblem, HistoryError> {
-    Ok(TriggerProblem {
-        at_ms: row.try_get::<i64, _>("at")? as u64,
-        place: row.try_get("place")?,
-        code: row.try_get("code")?,
-        message: row.try_get("message")?,
-    })
-}
-
-async fn insert(connection: &mut SqliteConnection, problems: &Problems, next: u64) -> Result<(), HistoryError> {
-    let mut transaction = connection.begin().await?;
-    let rows: Vec<_> = problems.iter().flat_map(|(whose, all)| all.iter().map(move |it| (whose, it))).collect();
-    for chunk in steps(&rows) {
-        let mut insert =
-            QueryBuilder::new("REPLACE INTO trigger_problems (namespace, trigger_id, at, place, code, message) ");
-        insert.push_values(chunk, |mut row, ((namespace, trigger), problem)| {
-            row.push_bind(namespace.as_str())
-                .push_bind(trigger.as_str())
-                .push_bind(problem.at_ms as i64)
-                .push_bind(problem.place.as_str())
-                .push_bind(problem.code.as_str())
-                .push_bind(problem.message.as_str());
-        });
-        insert.build().execute(&mut *transaction).await?;
-    }
-    for (namespace, trigger) in problems.keys() {
-        sqlx::query(
-            "DELETE FROM trigger_problems WHERE namespace = ?1 AND trigger_id = ?2 AND (at, place) IN (SELECT at, place \
-             FROM trigger_problems WHERE namespace = ?1 AND trigger_id = ?2 ORDER BY at DESC, place LIMIT -1 OFFSET ?3)",
-        )
-        .bind(namespace)
-        .bind(trigger)
-        .bind(PROBLEMS as u32)
-        .execute(&mut *transaction)
-        .await?;
-    }
-    sqlx::query("REPLACE INTO meta VALUES ('dead_letters', ?)")
-        .bind(next.to_string())
-        .execute(&mut *transaction)
-        .await?;
-    Ok(transaction.commit().await?)
+fn row_to_problem(row: &Row) -> Result<TriggerProblem, HistoryError> {
+    Ok(TriggerProblem { at_ms: row.number(0)?, place: row.get(1)?, code: row.get(2)?, message: row.get(3)? })
 }
 
 #[cfg(test)]
@@ -267,7 +211,7 @@ mod tests {
     /// Reads the dead letters up to their current end.
     async fn read(history: &History, bus: &Arc<MemoryBus>) {
         let stop = CancellationToken::new();
-        let _ingester = Ingester::start(history.clone(), bus.clone(), CLUSTER, stop.clone());
+        let _ingester = Ingester::start(history.clone(), bus.clone(), CLUSTER, None, stop.clone());
         let end = bus.offsets(&Topic::DeadLetter, 0).await.expect("it is there").end;
         while history.letters_read().await.expect("it is read") != Some(end) {
             tokio::time::sleep(Duration::from_millis(5)).await;

@@ -149,6 +149,25 @@ struct Spec {
     defaults: Option<BTreeMap<NodeType, Defaults>>,
     /// Features that the cluster must support.
     requires: Option<Vec<String>>,
+    history: Option<History>,
+}
+
+/// How the history treats the executions.
+#[derive(JsonSchema)]
+#[schemars(deny_unknown_fields)]
+struct History {
+    keep: Option<Keep>,
+    /// Fields of the input that become labels, by which lists find executions: `{ customer: customer.id }`.
+    labels: Option<BTreeMap<String, String>>,
+}
+
+/// How long executions are kept after their end. Default: the setting of the cluster.
+#[derive(JsonSchema)]
+#[schemars(deny_unknown_fields)]
+struct Keep {
+    completed: Option<Duration>,
+    failed: Option<Duration>,
+    cancelled: Option<Duration>,
 }
 
 #[derive(JsonSchema, PartialEq, Eq, PartialOrd, Ord)]

@@ -57,9 +57,9 @@ pub(crate) fn is_later(kind: &str, field: &str) -> bool {
 
 /// Fields of the spec.
 #[rustfmt::skip]
-pub(crate) const SPEC: [&str; 16] = [
+pub(crate) const SPEC: [&str; 17] = [
     "input", "vars", "do", "nodes", "edges", "output", "parallel", "timeout", "priority", "defaults", "requires",
-    "maxSteps", "catch", "finally", "concurrency", "rate",
+    "maxSteps", "catch", "finally", "concurrency", "rate", "history",
 ];
 
 /// Fields of the spec that are not supported yet.

@@ -1,5 +1,7 @@
 //! Logs of executions: parts that are read in the order of their names.
 
+use std::time::{Duration, SystemTime};
+
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use object_store::ObjectStoreExt;
@@ -20,9 +22,37 @@ impl Payloads {
     /// # Errors
     /// See [`StoreError`].
     pub async fn write_log(&self, owner: Owner<'_>, name: &str, lines: Bytes) -> Result<(), StoreError> {
+        self.write(&[owner.namespace, &nova_wire::hex(owner.execution), FOLDER, name], lines).await
+    }
+
+    /// Stores an object under a path that is given by its parts.
+    ///
+    /// # Errors
+    /// See [`StoreError`].
+    pub async fn write(&self, path: &[&str], content: Bytes) -> Result<(), StoreError> {
         let store = self.0.as_ref().ok_or(StoreError::NoFiles)?;
-        let path = Path::from_iter([owner.namespace, &nova_wire::hex(owner.execution), FOLDER, name]);
-        store.objects.put(&path, lines.into()).await.map_err(StoreError::Unavailable)?;
+        store
+            .objects
+            .put(&path.iter().copied().collect(), content.into())
+            .await
+            .map(drop)
+            .map_err(StoreError::Unavailable)
+    }
+
+    /// Deletes the parts of all logs that are older than `age`.
+    ///
+    /// # Errors
+    /// When the store cannot be listed.
+    pub async fn expire_logs(&self, age: Duration) -> Result<(), StoreError> {
+        let Some(store) = &self.0 else { return Ok(()) };
+        let mut all = store.objects.list(None);
+        while let Some(object) = all.try_next().await.map_err(StoreError::Unavailable)? {
+            let parts: Vec<_> = object.location.as_ref().split('/').collect();
+            let is_log = matches!(parts[..], [_, id, FOLDER, _] if id.len() == 32);
+            if is_log && SystemTime::from(object.last_modified).elapsed().is_ok_and(|it| it > age) {
+                self.delete(object.location.as_ref()).await;
+            }
+        }
         Ok(())
     }
 

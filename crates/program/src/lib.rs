@@ -49,8 +49,11 @@ pub const SCOPES_SINCE: u32 = 4;
 /// The feature level from which on the state has settings that services share, and events name who requested them.
 pub const SETTINGS_SINCE: u32 = 5;
 
+/// The feature level from which on the engine follows pauses, weights, limits and quotas, and reports CPU time.
+pub const POLICIES_SINCE: u32 = 6;
+
 /// The highest feature level that this build knows.
-pub const HIGHEST_LEVEL: u32 = 5;
+pub const HIGHEST_LEVEL: u32 = 6;
 
 /// Features by name, with the feature level of the cluster from which on it has them.
 const FEATURES: [(&str, u32); 10] = [

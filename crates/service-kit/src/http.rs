@@ -135,6 +135,10 @@ async fn connection<S>(
         let active = activity.begin_request(request.version() == Version::HTTP_2);
         let mut request = bodies.watch(request);
         request.extensions_mut().insert(Peer(peer));
+        // An upgraded connection has to count as busy after its response.
+        if request.headers().contains_key(axum::http::header::UPGRADE) {
+            request.extensions_mut().insert(activity.clone());
+        }
         let answering = service.clone().oneshot(request);
         async move {
             let answer = answering.await;
@@ -142,7 +146,7 @@ async fn connection<S>(
             answer
         }
     });
-    let mut serving = std::pin::pin!(builder.serve_connection(TokioIo::new(connection), service));
+    let mut serving = std::pin::pin!(builder.serve_connection_with_upgrades(TokioIo::new(connection), service));
     let ended = tokio::select! {
         ended = serving.as_mut() => ended,
         () = stop.cancelled() => {

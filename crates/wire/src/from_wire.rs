@@ -154,7 +154,7 @@ fn command(command: v1::Command) -> Result<Command, WireError> {
                 }
                 v1::task_result::Outcome::Failed(it) => TaskOutcome::Failed(failure(it)),
             };
-            Ok(Command::Result(TaskResult { lease: lease_from_wire(it.lease.as_ref())?, outcome }))
+            Ok(Command::Result(TaskResult { lease: lease_from_wire(it.lease.as_ref())?, outcome, cpu_ms: it.cpu_ms }))
         }
         v1::command::Kind::Declined(it) => {
             Ok(Command::Declined { lease: lease_from_wire(it.lease.as_ref())?, reason: it.reason.into() })

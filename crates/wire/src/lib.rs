@@ -28,6 +28,12 @@ pub mod raft_v1 {
     include!("gen/nova.raft.v1.rs");
 }
 
+/// The generated code of the protocol of KEDA.
+#[allow(missing_docs, clippy::all)]
+pub mod keda {
+    include!("gen/externalscaler.rs");
+}
+
 pub use envelope::{ClusterId, EnvelopeError, Opened, open, record_checksum, seal};
 pub use error::WireError;
 pub use from_wire::{

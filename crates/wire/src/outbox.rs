@@ -89,6 +89,7 @@ fn rejection(why: Option<v1::Rejection>) -> Result<Rejection, WireError> {
         Kind::SignalsFull => Rejection::SignalsFull,
         Kind::SourceRepeated => Rejection::SourceRepeated { last: why.last },
         Kind::QuotaExecutions => Rejection::QuotaExecutions,
+        Kind::QuotaUsage => Rejection::QuotaUsage { until: TimeMs(why.last) },
         Kind::QuotaKeys => Rejection::QuotaKeys,
         Kind::BacklogFull => Rejection::BacklogFull,
         Kind::BadId => Rejection::BadId,
@@ -162,6 +163,7 @@ fn event(event: v1::ExecutionEvent) -> Result<ExecutionEvent, WireError> {
         }
         Kind::CancelRequested(reason) => ExecutionEvent::CancelRequested { reason: reason.into(), by },
         Kind::Suspended(reason) => ExecutionEvent::Suspended { reason: reason.into(), by },
+        Kind::CpuUsed(it) => ExecutionEvent::CpuUsed { node: node_ref(it.node)?, ms: it.ms },
         Kind::Resumed(_) => ExecutionEvent::Resumed { by },
         Kind::Ended(it) => ExecutionEvent::Ended(outcome(Some(it))?),
         Kind::Rejected(it) => ExecutionEvent::Rejected(rejection(Some(it))?),

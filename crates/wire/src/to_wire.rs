@@ -154,6 +154,7 @@ fn rejection_to_wire(why: &Rejection) -> v1::Rejection {
         Rejection::SignalsFull => plain(Kind::SignalsFull),
         Rejection::SourceRepeated { last } => v1::Rejection { last: *last, ..plain(Kind::SourceRepeated) },
         Rejection::QuotaExecutions => plain(Kind::QuotaExecutions),
+        Rejection::QuotaUsage { until } => v1::Rejection { last: until.0, ..plain(Kind::QuotaUsage) },
         Rejection::QuotaKeys => plain(Kind::QuotaKeys),
         Rejection::BacklogFull => plain(Kind::BacklogFull),
         Rejection::BadId => plain(Kind::BadId),
@@ -256,6 +257,7 @@ fn event_to_wire(event: &ExecutionEvent) -> v1::execution_event::Kind {
         }
         ExecutionEvent::CancelRequested { reason, .. } => e::Kind::CancelRequested(reason.to_string()),
         ExecutionEvent::Suspended { reason, .. } => e::Kind::Suspended(reason.to_string()),
+        ExecutionEvent::CpuUsed { node, ms } => e::Kind::CpuUsed(e::CpuUsed { node: Some(node_ref(node)), ms: *ms }),
         ExecutionEvent::Resumed { .. } => e::Kind::Resumed(true),
         ExecutionEvent::Ended(outcome) => e::Kind::Ended(outcome_to_wire(outcome)),
         ExecutionEvent::Rejected(why) => e::Kind::Rejected(rejection_to_wire(why)),

@@ -45,7 +45,6 @@ metadata:
 
 {{/* The part of a pod that the restricted security level needs, and the credentials for its image. */}}
 {{- define "novaflow.pod" -}}
-automountServiceAccountToken: false
 # Variables such as NOVA_API_PORT would be taken for settings.
 enableServiceLinks: false
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}

@@ -17,10 +17,22 @@ members:
   {{- range $pod, $address := $coordinators }}
   - {{ add1 $pod }}@{{ $address }}
   {{- end }}
+{{- else if eq .service "operator" }}
+coordinators: {{ toJson $coordinators }}
+release: {{ quote .root.Release.Name }}
 {{- else }}
 coordinators: {{ toJson $coordinators }}
 bus:
+  {{- if $values.kafka.strimzi.enabled }}
+  bootstrap: {{ .root.Release.Name }}-bus-kafka-bootstrap.{{ .root.Release.Namespace }}.svc:9093
+  properties:
+    security.protocol: ssl
+    ssl.ca.location: /etc/nova/kafka/ca.crt
+    ssl.certificate.location: /etc/nova/kafka/user.crt
+    ssl.key.location: /etc/nova/kafka/user.key
+  {{- else }}
   bootstrap: {{ required "kafka.bootstrap: name your Kafka brokers" $values.kafka.bootstrap | quote }}
+  {{- end }}
   prefix: {{ quote $values.kafka.prefix }}
   replicas: {{ $values.kafka.replicas }}
 object_store: {{ quote $values.objectStore }}
@@ -37,5 +49,8 @@ history: /var/lib/nova/history.db
 hosts: {{ toJson $values.api.hosts }}
 https: { certificate: /etc/nova/https/tls.crt, key: /etc/nova/https/tls.key }
 auth: { required: true }
+{{- if $values.keda.enabled }}
+scaling: { keda: "0.0.0.0:7701" }
+{{- end }}
 {{- end }}
 {{- end }}

@@ -11,8 +11,10 @@
 {{- $isCoordinator := eq .service "coordinator" -}}
 {{- $isApi := eq .service "api" -}}
 {{- $hasIdentity := has .service (list "coordinator" "api" "worker") -}}
-{{- $kafkaSecret := ternary "" $root.Values.kafka.existingSecret $isCoordinator -}}
-{{- $context := dict "root" $root "own" $own "service" .service "kafkaSecret" $kafkaSecret }}
+{{- $usesBus := not (has .service (list "coordinator" "operator")) -}}
+{{- $strimzi := and $usesBus $root.Values.kafka.strimzi.enabled -}}
+{{- $kafkaSecret := and $usesBus (not $strimzi) $root.Values.kafka.existingSecret -}}
+{{- $context := dict "root" $root "own" $own "service" .service "kafkaSecret" $kafkaSecret "usesBus" $usesBus "strimzi" $strimzi }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -68,6 +70,7 @@ spec:
       annotations: {{ set (deepCopy $own.podAnnotations) "checksum/config" (toJson $settings | sha256sum) | toJson }}
     spec:
       {{- include "novaflow.pod" $root | nindent 6 }}
+      automountServiceAccountToken: {{ eq .service "operator" }}
       terminationGracePeriodSeconds: {{ div ($settings.drain_ms | default 0) 1000 | add 30 }}
       {{- range $field := list "nodeSelector" "tolerations" "affinity" "priorityClassName" "serviceAccountName" }}
       {{- with get $own $field }}
@@ -84,7 +87,7 @@ spec:
         - name: coordinators
           command: [nova, admin, wait]
           {{- include "novaflow.serviceContainer" $context | nindent 10 }}
-        {{- if $root.Values.kafka.createTopics }}
+        {{- if and $usesBus $root.Values.kafka.createTopics }}
         - name: topics
           command: [nova, admin, topics, --config=/etc/nova/config/nova.toml, --shards={{ $root.Values.shards }}, --inboxes={{ $root.Values.inboxes }}]
           {{- include "novaflow.serviceContainer" $context | nindent 10 }}
@@ -122,8 +125,15 @@ spec:
         {{- if not $own.storage }}
         - { name: data, emptyDir: {} }
         {{- end }}
-        {{- if not $isCoordinator }}
+        {{- if $usesBus }}
         - { name: encryption, secret: { secretName: {{ $root.Values.encryption.existingSecret | default (printf "%s-encryption" $root.Release.Name) }} } }
+        {{- end }}
+        {{- if $strimzi }}
+        - name: kafka
+          projected:
+            sources:
+              - secret: { name: {{ $root.Release.Name }}-bus-cluster-ca-cert, items: [{ key: ca.crt, path: ca.crt }] }
+              - secret: { name: {{ $root.Release.Name }}-bus-user, items: [{ key: user.crt, path: user.crt }, { key: user.key, path: user.key }] }
         {{- end }}
         {{- with $kafkaSecret }}
         - { name: kafka, secret: { secretName: {{ . }} } }
@@ -145,6 +155,9 @@ spec:
   - { name: NOVA_KAFKA_PROPERTIES, valueFrom: { secretKeyRef: { name: {{ . }}, key: properties } } }
   - { name: NOVA_{{ upper $.service }}_BUS__PROPERTIES, value: $(NOVA_KAFKA_PROPERTIES) }
   {{- end }}
+  {{- with and (eq .service "api") .root.Values.history.existingSecret }}
+  - { name: NOVA_API_HISTORY_URL, valueFrom: { secretKeyRef: { name: {{ . }}, key: url } } }
+  {{- end }}
   {{- range .own.env }}
   - {{ toJson . }}
   {{- end }}
@@ -153,7 +166,7 @@ resources: {{ toJson .own.resources }}
 volumeMounts:
   - { name: data, mountPath: /var/lib/nova }
   - { name: tmp, mountPath: /tmp }
-  {{- range $name, $isUsed := dict "config" true "tls" true "encryption" (ne .service "coordinator") "kafka" .kafkaSecret "https" (eq .service "api") }}
+  {{- range $name, $isUsed := dict "config" true "tls" true "encryption" .usesBus "kafka" (or .kafkaSecret .strimzi) "https" (eq .service "api") }}
   {{- if $isUsed }}
   - { name: {{ $name }}, mountPath: /etc/nova/{{ $name }}, readOnly: true }
   {{- end }}

@@ -32,6 +32,9 @@ spec:
   ingress:
     - { ports: [{ port: 7710 }], from: [{ podSelector: {{ $all }} }] }
     - { ports: [{ port: 7700 }], from: {{ toJson .Values.networkPolicy.apiFrom }} }
+    {{- if .Values.keda.enabled }}
+    - { ports: [{ port: 7701 }], from: [{ namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: {{ quote .Values.keda.namespace }} } } }] }
+    {{- end }}
     {{- with .Values.networkPolicy.metricsFrom }}
     - { ports: [{ port: 9090 }, { port: 7700 }], from: {{ toJson . }} }
     {{- end }}

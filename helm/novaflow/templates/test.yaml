@@ -3,6 +3,7 @@ kind: Pod
 {{ include "novaflow.metadata" (list . "test") }}
   annotations: { helm.sh/hook: test }
 spec:
+  automountServiceAccountToken: false
   restartPolicy: Never
   {{- include "novaflow.pod" . | nindent 2 }}
   containers:

@@ -9,6 +9,16 @@ use nova_telemetry::TraceSettings;
 use serde::{Deserialize, Serialize};
 
 use crate::access::OidcSettings;
+use crate::{RetentionSettings, ScalingSettings};
+
+/// Keeps an address, which may contain a password, out of the printed configuration.
+pub(crate) fn redacted<S: serde::Serializer>(url: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(if url.is_empty() { "" } else { "(redacted)" })
+}
+
+fn is_empty_or_url(text: &str, schemes: [&str; 2]) -> bool {
+    text.is_empty() || url::Url::parse(text).is_ok_and(|url| schemes.contains(&url.scheme()))
+}
 
 /// Certificate for clients of the API.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -72,6 +82,13 @@ pub struct Config {
     pub instance: u32,
     /// SQLite file with the history of executions.
     pub history: PathBuf,
+    /// PostgreSQL database that all API servers use instead of the file: `postgres://user:password@host/database`.
+    #[serde(serialize_with = "redacted")]
+    pub history_url: String,
+    /// How long executions and logs are kept.
+    pub retention: RetentionSettings,
+    /// How other systems learn the wanted sizes of pools.
+    pub scaling: ScalingSettings,
     /// Where payloads above 16 KiB are stored, the same for all services of the cluster: `s3://bucket/prefix`, or a
     /// directory that all of them share. If it is empty, such payloads are rejected.
     pub object_store: String,
@@ -122,6 +139,9 @@ impl Default for Config {
             encryption: EncryptionSettings::default(),
             instance: 0,
             history: "data/api/history.db".into(),
+            history_url: String::new(),
+            retention: RetentionSettings::default(),
+            scaling: ScalingSettings::default(),
             object_store: String::new(),
             max_connections: 4_096,
             max_bodies_bytes: 128 << 20,
@@ -149,6 +169,7 @@ impl Config {
             .into_iter()
             .chain(self.tls.problems())
             .chain(self.oidc.problems())
+            .chain(self.retention.problems())
             .chain(self.trace.problems());
         let mut checks = Checks::of_service(&self.cluster, &self.coordinators, others);
         let key = self.https.key.as_os_str().is_empty();
@@ -163,6 +184,14 @@ impl Config {
         checks.check((1..=1_000_000).contains(&self.max_open_per_shard), "max_open_per_shard: must be 1 to 1000000");
         checks.check(self.max_read_lag > 0, "max_read_lag: must be above 0");
         checks.check(self.patience_ms > 0, "patience_ms: must be above 0");
+        let is_database = is_empty_or_url(&self.history_url, ["postgres", "postgresql"]);
+        checks.check(is_database, "history_url: must be postgres://user:password@host/database");
+        checks.check(
+            is_empty_or_url(&self.scaling.webhook, ["http", "https"]),
+            "scaling.webhook: must be an HTTP address",
+        );
+        let is_apart = self.retention.archive.is_empty() || self.retention.archive != self.object_store;
+        checks.check(is_apart, "retention.archive: must differ from object_store");
         checks.ratio("trace_ratio", self.trace_ratio);
         checks.into_problems()
     }

@@ -171,6 +171,11 @@ impl<'a> Renderer<'a> {
                 out.insert("reason".into(), reason.clone().into());
                 "suspended"
             }
+            Some(Kind::CpuUsed(it)) => {
+                self.place(&mut out, it.node.as_ref());
+                out.insert("cpuMs".into(), it.ms.into());
+                "cpuUsed"
+            }
             Some(Kind::Resumed(_)) => "resumed",
             Some(Kind::Ended(it)) => {
                 let (state, output, error) = outcome(it);

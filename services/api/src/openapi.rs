@@ -11,12 +11,15 @@ use utoipa::{Modify, OpenApi};
 
 use crate::access::{Needs, Table};
 use crate::approvals;
+use crate::explain;
 use crate::handlers::{
-    bulk, cluster, executions, file, keys, kinds, log, namespaces, payload, rerun, secrets, signals, submit, suspend,
-    watch, workflows,
+    bulk, cluster, executions, file, keys, kinds, log, namespaces, pauses, payload, rerun, secrets, signals, submit,
+    suspend, watch, workflows,
 };
 use crate::machines::{handlers as machines, hosts};
+use crate::pools::handlers as pools;
 use crate::routes;
+use crate::usage::{self, quotas};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -79,6 +82,22 @@ use crate::routes;
         cluster::triggers,
         cluster::trigger,
         cluster::delete_trigger,
+        pools::list,
+        pools::scale,
+        pools::unscale,
+        pools::weight,
+        pools::limit,
+        pauses::pause_pool,
+        pauses::resume_pool,
+        pauses::pause_namespace,
+        pauses::resume_namespace,
+        pauses::pause_workflow,
+        pauses::resume_workflow,
+        pauses::list,
+        explain::explain,
+        usage::get,
+        quotas::list,
+        quotas::set,
         namespaces::list,
         namespaces::put,
         namespaces::delete,
@@ -166,7 +185,7 @@ fn complete(operation: &mut Operation, changes: bool, needs: Needs) {
     // empty document, which validate reports as an error.
     const MAY_BE_EMPTY: [&str; 7] = ["drain", "cancel", "suspend", "resume", "rerun", "batch", "validate"];
     if let Some(RefOr::T(body)) = &mut operation.request_body
-        && operation.operation_id.as_deref().is_some_and(|id| MAY_BE_EMPTY.contains(&id))
+        && operation.operation_id.as_deref().is_some_and(|id| MAY_BE_EMPTY.contains(&id) || id.starts_with("pause"))
     {
         body.required = Some(Required::False);
     }

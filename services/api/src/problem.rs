@@ -4,6 +4,7 @@ use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use nova_client::ClientError;
+use nova_client::records::RecordError;
 use nova_history::HistoryError;
 use nova_wire::v1;
 use serde::Serialize;
@@ -22,6 +23,7 @@ pub const PROBLEM_CODES: &[&str] = &[
     "bad_request",
     "document.invalid",
     "execution.ended",
+    "execution.paused",
     "execution.running",
     "host.unknown",
     "idempotency.conflict",
@@ -43,6 +45,7 @@ pub const PROBLEM_CODES: &[&str] = &[
     "not_found",
     "origin.foreign",
     "payload.lost",
+    "quota.reached",
     "refused",
     "request.slow",
     "secret.no_keys",
@@ -213,10 +216,12 @@ impl Problem {
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, "limit.body", "the request body is too large").detail(detail)
     }
 
+    pub(crate) fn invalid(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid", "a value is out of its limits").detail(detail)
+    }
+
     pub(crate) fn too_long(what: &str, bytes: usize) -> Self {
-        let title = "a value is out of its limits";
-        Self::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid", title)
-            .detail(format!("{what}: {bytes} bytes; at most {}", nova_engine::limits::MAX_TEXT))
+        Self::invalid(format!("{what}: {bytes} bytes; at most {}", nova_engine::limits::MAX_TEXT))
     }
 
     pub(crate) fn rejected(id: &str, rejection: &v1::Rejection) -> Self {
@@ -238,11 +243,15 @@ impl Problem {
             }
             Kind::QuotaExecutions => Self::too_busy("the namespace has reached its limit of open executions", 5),
             Kind::QuotaKeys => Self::too_busy("the namespace has reached its limit of idempotency keys", 60),
+            Kind::QuotaUsage => {
+                let title = "a quota of the namespace or workflow is used up";
+                Self::new(StatusCode::FORBIDDEN, "quota.reached", title)
+                    .detail(format!("until {}", crate::view::moment(rejection.last)))
+            }
             Kind::BacklogFull => Self::too_busy("the backlog is full", 5),
             Kind::SignalsFull => Self::too_busy("too many signals wait for a node that receives them", 5),
             Kind::NotOpen => Self::new(StatusCode::CONFLICT, "execution.ended", "the execution has ended"),
-            Kind::Invalid => Self::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid", "a value is out of its limits")
-                .detail(&*rejection.what),
+            Kind::Invalid => Self::invalid(&*rejection.what),
             Kind::BadId | Kind::Unspecified => Self::unavailable("the submission was not accepted; try again"),
         };
         problem.execution(id)
@@ -253,8 +262,7 @@ impl Problem {
         match refusal.kind() {
             Kind::UnknownNamespace => Self::unknown_namespace(),
             Kind::NotFound => Self::not_found(&refusal.what),
-            Kind::Invalid => Self::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid", "a value is out of its limits")
-                .detail(&*refusal.what),
+            Kind::Invalid => Self::invalid(&*refusal.what),
             Kind::InUse => Self::new(StatusCode::CONFLICT, "namespace.in_use", "the namespace cannot be deleted")
                 .detail(&*refusal.what),
             kind => {
@@ -295,6 +303,16 @@ impl From<ClientError> for Problem {
     }
 }
 
+impl<E: std::fmt::Display> From<RecordError<E>> for Problem {
+    fn from(error: RecordError<E>) -> Self {
+        match error {
+            RecordError::Cluster(refusal) => Self::refused(&refusal),
+            RecordError::Unavailable(error) => error.into(),
+            other => Self::unavailable(other.to_string()),
+        }
+    }
+}
+
 impl From<serde_json::Error> for Problem {
     /// The error comes from parsing a request body.
     fn from(error: serde_json::Error) -> Self {
@@ -305,7 +323,11 @@ impl From<serde_json::Error> for Problem {
 impl From<HistoryError> for Problem {
     fn from(error: HistoryError) -> Self {
         tracing::error!(%error, source = ?std::error::Error::source(&error), "the history failed");
-        Self::unavailable("the history cannot be read")
+        Self::unavailable(if error.is_unreachable() {
+            "the history database does not answer"
+        } else {
+            "the history cannot be read"
+        })
     }
 }
 

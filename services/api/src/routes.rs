@@ -7,13 +7,16 @@ use nova_access::Permission;
 use crate::access::oidc::login;
 use crate::access::{Needs, Route, Routes};
 use crate::approvals;
+use crate::explain;
 use crate::handlers::{
-    bulk, cluster, executions, file, keys, kinds, log, namespaces, payload, rerun, secrets, signals, submit, suspend,
-    watch, workflows,
+    bulk, cluster, executions, file, keys, kinds, log, namespaces, pauses, payload, rerun, secrets, signals, submit,
+    suspend, watch, workflows,
 };
 use crate::machines::{handlers as machines, hosts};
 use crate::openapi;
+use crate::pools::handlers as pools;
 use crate::problem::Problem;
+use crate::usage::{self, quotas};
 use crate::webhooks;
 
 pub(crate) fn api() -> Routes {
@@ -73,6 +76,22 @@ pub(crate) fn api() -> Routes {
         .get("/kinds", Identity, kinds::get)
         .get("/workers", InCluster(May::WorkersRead), cluster::workers)
         .post("/workers/{name}/drain", InCluster(May::WorkersDrain), cluster::drain)
+        .get("/pools", InCluster(May::WorkersRead), pools::list)
+        .post("/pools/{name}/size", InCluster(May::PoolsWrite), pools::scale)
+        .delete("/pools/{name}/size", InCluster(May::PoolsWrite), pools::unscale)
+        .post("/pools/{name}/weight", InCluster(May::PoolsWrite), pools::weight)
+        .post("/pools/{name}/limit", InCluster(May::PoolsWrite), pools::limit)
+        .post("/pools/{name}/pause", InCluster(May::PoolsWrite), pauses::pause_pool)
+        .delete("/pools/{name}/pause", InCluster(May::PoolsWrite), pauses::resume_pool)
+        .post("/pause", InNamespace(May::ExecutionsControl), pauses::pause_namespace)
+        .delete("/pause", InNamespace(May::ExecutionsControl), pauses::resume_namespace)
+        .post("/workflows/{name}/pause", InNamespace(May::ExecutionsControl), pauses::pause_workflow)
+        .delete("/workflows/{name}/pause", InNamespace(May::ExecutionsControl), pauses::resume_workflow)
+        .get("/pauses", InNamespace(May::ExecutionsRead), pauses::list)
+        .get("/executions/{id}/explain", InNamespace(May::ExecutionsRead), explain::explain)
+        .get("/usage", InNamespace(May::ExecutionsRead), usage::get)
+        .get("/quotas", InNamespace(May::ExecutionsRead), quotas::list)
+        .post("/quotas", InCluster(May::NamespacesWrite), quotas::set)
         .get("/namespaces", Identity, namespaces::list)
         .post("/namespaces", InCluster(May::NamespacesWrite), namespaces::put)
         .delete("/namespaces/{name}", InCluster(May::NamespacesWrite), namespaces::delete)

@@ -16,6 +16,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use nova_bus::{BusError, SharedBus, Topic};
 use nova_client::Coordinators;
 use nova_client::load::{self, Marks};
+use nova_client::records::Records;
 use nova_client::secrets::Secrets;
 use nova_history::{History, HistoryError, Ingester};
 use nova_host::ConnectionTimeouts;
@@ -39,11 +40,14 @@ use crate::erasures::{self, Erasures};
 use crate::machines;
 use crate::metrics::{self as names, Requests};
 use crate::payloads;
+use crate::pools::{self, Pools};
 use crate::problem::Problem;
 use crate::replies::Replies;
+use crate::retention::{self, declared::InputLabels};
 use crate::routes;
 use crate::state::{App, Shared};
 use crate::submitter::Submitter;
+use crate::usage::quotas::{self, Quotas};
 use crate::workflows::Workflows;
 
 /// Why the API server ended.
@@ -130,13 +134,8 @@ impl Api {
         metrics: MetricsPage,
         stop: CancellationToken,
     ) -> Result<Self, RunError> {
-        let listener = TcpListener::bind(&config.listen)
-            .await
-            .map_err(|source| RunError::Listen { address: config.listen.clone(), source })?;
-        if let Some(folder) = config.history.parent() {
-            let failed = |source| RunError::Data { path: folder.to_owned(), source };
-            std::fs::create_dir_all(folder).map_err(failed)?;
-        }
+        let listener = listen(&config.listen).await?;
+        let keda = if config.scaling.keda.is_empty() { None } else { Some(listen(&config.scaling.keda).await?) };
         let acceptor = match config.https.is_set() {
             true => {
                 let certificates = Certificates::open(&config.https.certificate, &config.https.key, None)?;
@@ -149,7 +148,7 @@ impl Api {
         let cluster = ClusterId::of_name(&config.cluster);
         // Opened before the bus is used, so that the history of another cluster is refused even if the bus cannot be
         // reached.
-        let history = History::open(&config.history, cluster).await?;
+        let history = open_history(&config, cluster).await?;
         let missing = || BusError::NoSuchPartition { topic: Topic::Commands, partition: 0 };
         let asking = once_it_answers(async || {
             let shards = bus.partitions(&Topic::Commands).await?.ok_or_else(missing)?;
@@ -180,6 +179,8 @@ impl Api {
                 Some(Audit::open(path).map_err(failed)?)
             }
         };
+        let payloads = Payloads::open(&config.object_store)?.with_keys(keys, config.encryption.payloads);
+        let labels = Box::new(InputLabels::new(coordinators.clone(), payloads.clone()));
         let app = Arc::new(Shared {
             rates: Rates::new(config.auth.requests_per_minute),
             audit,
@@ -187,7 +188,10 @@ impl Api {
             secrets,
             erasures: Erasures::new(coordinators.clone()),
             machines: machines::Machines::new(&coordinators),
-            payloads: Payloads::open(&config.object_store)?.with_keys(keys, config.encryption.payloads),
+            pools: Pools::new(&coordinators),
+            pauses: Records::new(coordinators.clone()),
+            quotas: Quotas::new(&coordinators),
+            payloads,
             load,
             admission: Admission::new(Limits {
                 quick: Duration::from_millis(config.quick_answer_ms),
@@ -197,18 +201,13 @@ impl Api {
             replies: Replies::start(Arc::clone(&bus), cluster, config.instance, replies_end, stop.clone()),
             submitter: Submitter::start(&bus, cluster, shards, config.window),
             submissions: names::Submissions::new(),
-            ingester: Ingester::start(history.clone(), Arc::clone(&bus), cluster, stop.clone()),
+            ingester: Ingester::start(history.clone(), Arc::clone(&bus), cluster, Some(labels), stop.clone()),
             history,
             coordinators,
             bus,
             config,
         });
-        tokio::spawn(stop.clone().run_until_cancelled_owned(names::run(Arc::clone(&app))));
-        tokio::spawn(stop.clone().run_until_cancelled_owned(erasures::follow(Arc::clone(&app))));
-        tokio::spawn(stop.clone().run_until_cancelled_owned(machines::run(Arc::clone(&app))));
-        if app.payloads.is_open() {
-            tokio::spawn(stop.clone().run_until_cancelled_owned(payloads::sweep(Arc::clone(&app))));
-        }
+        start_tasks(&app, keda, &stop)?;
         Ok(Self { listener, acceptor, app, metrics, stop })
     }
 
@@ -259,6 +258,42 @@ impl Api {
         }
         Ok(())
     }
+}
+
+async fn listen(address: &str) -> Result<TcpListener, RunError> {
+    TcpListener::bind(address).await.map_err(|source| RunError::Listen { address: address.into(), source })
+}
+
+async fn open_history(config: &Config, cluster: ClusterId) -> Result<History, RunError> {
+    if config.history_url.is_empty() {
+        if let Some(folder) = config.history.parent() {
+            std::fs::create_dir_all(folder).map_err(|source| RunError::Data { path: folder.to_owned(), source })?;
+        }
+        return Ok(History::open(&config.history, cluster).await?);
+    }
+    let history = History::at(&config.history_url)?;
+    match history.prepare(cluster).await {
+        // Submissions do not need it, and the reader of events tries again.
+        Err(error) if !error.is_unreachable() => Err(error.into()),
+        _ => Ok(history),
+    }
+}
+
+fn start_tasks(app: &App, keda: Option<TcpListener>, stop: &CancellationToken) -> Result<(), RunError> {
+    let start = |task: BoxFuture<'static, ()>| drop(tokio::spawn(stop.clone().run_until_cancelled_owned(task)));
+    start(Box::pin(retention::run(Arc::clone(app), Payloads::open(&app.config.retention.archive)?)));
+    start(Box::pin(names::run(Arc::clone(app))));
+    start(Box::pin(erasures::follow(Arc::clone(app))));
+    start(Box::pin(machines::run(Arc::clone(app))));
+    start(Box::pin(pools::autoscaler::run(Arc::clone(app))));
+    start(Box::pin(quotas::run(Arc::clone(app))));
+    if app.payloads.is_open() {
+        start(Box::pin(payloads::sweep(Arc::clone(app))));
+    }
+    if let Some(listener) = keda {
+        start(Box::pin(pools::keda::serve(Arc::clone(app), listener)));
+    }
+    Ok(())
 }
 
 /// Repeats a request to the bus, which may still be starting, until the bus answers.

@@ -10,6 +10,7 @@ use nova_access::ANY_NAMESPACE;
 use nova_bus::SharedBus;
 use nova_client::Coordinators;
 use nova_client::load::Load;
+use nova_client::records::Records;
 use nova_client::secrets::Secrets;
 use nova_engine::ids::ExecutionId;
 use nova_history::{History, Ingester};
@@ -21,11 +22,14 @@ use crate::admission::Admission;
 use crate::audit::Audit;
 use crate::config::Config;
 use crate::erasures::Erasures;
+use crate::handlers::pauses::Pause;
 use crate::machines::Machines;
 use crate::metrics::Submissions;
+use crate::pools::Pools;
 use crate::problem::Problem;
 use crate::replies::Replies;
 use crate::submitter::Submitter;
+use crate::usage::quotas::Quotas;
 use crate::workflows::Workflows;
 
 /// Longest wait for an answer of the coordinators.
@@ -43,6 +47,9 @@ pub(crate) struct Shared {
     pub secrets: Secrets,
     pub erasures: Erasures,
     pub machines: Machines,
+    pub pools: Pools,
+    pub pauses: Records<Pause>,
+    pub quotas: Quotas,
     pub bus: SharedBus,
     pub coordinators: Coordinators,
     pub load: Load,

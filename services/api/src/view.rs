@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 
 mod nodes;
 mod paths;
-mod waiting;
+pub(crate) mod waiting;
 
 pub(crate) use nodes::Nodes;
 pub(crate) use paths::{Paths, node_path};

@@ -153,6 +153,14 @@ impl Workflows {
         self.fetch(namespace, name, version).await
     }
 
+    /// Checks that a namespace exists, and a workflow in it.
+    pub(crate) async fn exists(&self, namespace: &str, name: Option<&str>) -> Result<(), Problem> {
+        match self.fetch(namespace, name.unwrap_or_default(), None).await {
+            Err(problem) if name.is_none() && problem.code == "workflow.unknown" => Ok(()),
+            found => found.map(drop),
+        }
+    }
+
     /// Returns the version that an execution uses, even if the workflow was deleted in the meantime.
     pub(crate) async fn of_execution(&self, namespace: &str, name: &str, number: u32) -> Result<Arc<Version>, Problem> {
         let known = self.known.read().versions.get(&(namespace.to_owned(), name.to_owned(), number)).cloned();

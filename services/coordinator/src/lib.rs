@@ -30,6 +30,7 @@ mod shards;
 mod status;
 mod subscribe;
 mod ticker;
+mod waits;
 
 use futures::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -316,6 +317,7 @@ impl OpenCoordinator {
         let (member, inboxes) = (config.member, config.inboxes);
         let cluster_name = config.cluster.clone();
         let service = Service {
+            publishing: Default::default(),
             cluster,
             cluster_name,
             member,

@@ -2,7 +2,7 @@
 
 use nova_engine::State;
 use nova_engine::ids::ExecutionId;
-use nova_engine::state::{Execution, NodeRecord, Scope};
+use nova_engine::state::{Backlog, Class, Execution, NodeRecord, Scope};
 use nova_wire::v1;
 
 /// Returns an open execution, with its nodes if they are wanted.
@@ -72,12 +72,26 @@ pub(crate) fn workers(state: &State) -> Vec<v1::WorkerView> {
     state.workers.all.iter().map(view).collect()
 }
 
-/// Numbers of tasks that wait for a worker, by pool and kind.
+/// Tasks that wait for a worker, by pool and kind.
 pub(crate) fn queued(state: &State) -> Vec<v1::QueuedTasks> {
-    let queued = state.queue.waiting();
-    queued
-        .map(|((pool, kind), tasks)| v1::QueuedTasks { pool: pool.to_string(), kind: kind.to_string(), tasks })
-        .collect()
+    let now = crate::clock::wall_ms().max(state.now.0);
+    let view = |((pool, kind), backlog): (&Class, Backlog)| v1::QueuedTasks {
+        pool: pool.to_string(),
+        kind: kind.to_string(),
+        tasks: backlog.tasks,
+        limited: backlog.limited,
+        oldest_ms: backlog.oldest.map_or(0, |since| now.saturating_sub(since.0)),
+    };
+    state.queue.backlogs(state.policies()).into_iter().map(view).collect()
+}
+
+/// The use of pools by namespaces.
+pub(crate) fn shares(state: &State) -> Vec<v1::PoolShare> {
+    let all = state.queue.served().0.map(|(pool, namespace, served)| {
+        let slots = state.queue.used(pool, namespace);
+        v1::PoolShare { pool: pool.to_string(), namespace: namespace.to_string(), slots, served }
+    });
+    all.collect()
 }
 
 /// A version of a workflow, without its document.

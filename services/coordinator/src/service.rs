@@ -9,7 +9,7 @@ use futures::Stream;
 use nova_engine::ids::ShardId;
 use nova_host::Dialer;
 use nova_plants::Plant;
-use nova_program::SETTINGS_SINCE;
+use nova_program::{POLICIES_SINCE, SETTINGS_SINCE};
 use nova_replication::Group;
 use nova_wire::ClusterId;
 use nova_wire::v1;
@@ -25,7 +25,7 @@ use crate::machine::{EngineMachine, View};
 use crate::proposer::{NoVerdict, Proposer};
 use crate::sessions::Sessions;
 use crate::shards::ShardLeases;
-use crate::{approvals, arguments, joining, level, reads, status, subscribe};
+use crate::{approvals, arguments, joining, level, reads, status, subscribe, waits};
 
 /// Timeout for the quorum that confirms a read.
 const READ_PATIENCE: Duration = Duration::from_secs(2);
@@ -54,6 +54,8 @@ pub(crate) struct Service {
     pub proposer: Proposer,
     pub sessions: Sessions,
     pub leases: ShardLeases,
+    /// Held exclusively from the comparison of a base version until the new version is stored.
+    pub publishing: tokio::sync::RwLock<()>,
     pub stop: CancellationToken,
 }
 
@@ -118,7 +120,11 @@ impl Service {
 }
 
 fn invalid(what: String) -> Response<v1::PutResponse> {
-    let refusal = v1::Refusal { kind: v1::refusal::Kind::Invalid as i32, what, ..v1::Refusal::default() };
+    refused(v1::refusal::Kind::Invalid, what)
+}
+
+fn refused(kind: v1::refusal::Kind, what: String) -> Response<v1::PutResponse> {
+    let refusal = v1::Refusal { kind: kind as i32, what, ..v1::Refusal::default() };
     Response::new(v1::PutResponse { result: Some(v1::put_response::Result::Refused(refusal)) })
 }
 
@@ -327,7 +333,11 @@ impl Coordinator for Service {
     ) -> Result<Response<v1::ListWorkersResponse>, Status> {
         self.barrier().await?;
         let state = self.view.read();
-        Ok(Response::new(v1::ListWorkersResponse { workers: reads::workers(&state), queued: reads::queued(&state) }))
+        Ok(Response::new(v1::ListWorkersResponse {
+            workers: reads::workers(&state),
+            queued: reads::queued(&state),
+            shares: reads::shares(&state),
+        }))
     }
 
     async fn put_namespace(&self, request: Request<v1::Namespace>) -> Result<Response<v1::PutResponse>, Status> {
@@ -335,10 +345,21 @@ impl Coordinator for Service {
     }
 
     async fn put_workflow(&self, request: Request<v1::PutWorkflow>) -> Result<Response<v1::PutResponse>, Status> {
-        let put = request.into_inner();
+        let mut put = request.into_inner();
         let requires = put.program.as_ref().map_or(&[][..], |program| &program.requires);
         if let Err(what) = level::has_features(requires, &self.view).await {
             return Ok(invalid(what));
+        }
+        let Some(base) = put.base.take() else {
+            let _shared = self.publishing.read().await;
+            return self.put(Kind::PutWorkflow(put)).await;
+        };
+        let _alone = self.publishing.write().await;
+        self.barrier().await?;
+        let newest = self.view.read().workflow(&put.namespace, &put.name, None).map(|it| (it.version, it.hash));
+        let (version, hash) = newest.filter(|(_, hash)| !nova_engine::deleted::is_marker(hash)).unwrap_or_default();
+        if version != base && put.hash != hash[..] {
+            return Ok(refused(v1::refusal::Kind::Exists, format!("the newest version is {version}, not {base}")));
         }
         self.put(Kind::PutWorkflow(put)).await
     }
@@ -380,7 +401,9 @@ impl Coordinator for Service {
     }
 
     async fn put_setting(&self, request: Request<v1::PutSetting>) -> Result<Response<v1::PutResponse>, Status> {
-        self.put_since(SETTINGS_SINCE, Kind::PutSetting(request.into_inner())).await
+        let put = request.into_inner();
+        let is_policy = put.setting.as_ref().is_some_and(|it| nova_engine::policies::is_policy(&it.kind));
+        self.put_since(if is_policy { POLICIES_SINCE } else { SETTINGS_SINCE }, Kind::PutSetting(put)).await
     }
 
     async fn delete_setting(&self, request: Request<v1::DeleteSetting>) -> Result<Response<v1::PutResponse>, Status> {
@@ -425,6 +448,7 @@ impl Coordinator for Service {
         let state = self.view.read();
         Ok(Response::new(v1::GetExecutionResponse {
             execution: reads::execution(&state, id, !request.without_nodes),
+            waits: request.with_waits.then(|| waits::of(&state, id)).flatten(),
             position: state.position(id.shard()).as_ref().map(nova_wire::position_to_wire),
         }))
     }

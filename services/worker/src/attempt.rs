@@ -4,6 +4,7 @@ use std::future::{Future, poll_fn};
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
@@ -82,8 +83,9 @@ impl Attempt {
         }
         self.ledger.write("begin", &self.assignment, &self.lease);
         let begun = Instant::now();
+        let cpu_ms = executor.writes_log().then(Arc::<AtomicU32>::default);
         // Boxed, because each function that gets this future would have room for a copy.
-        let running = Box::pin(trace::within(trace, self.work(executor, trace)));
+        let running = Box::pin(trace::within(trace, self.work(executor, trace, cpu_ms.clone())));
         let result = watched(running, &self.stop, &self.validity).await;
         self.ledger.write("end", &self.assignment, &self.lease);
         measured.seconds.record(begun.elapsed().as_secs_f64());
@@ -103,13 +105,19 @@ impl Attempt {
         if let Err(failure) = &outcome {
             fail(span, &failure.code);
         }
-        result_command(self.lease, outcome, trace)
+        result_command(self.lease, outcome, trace, cpu_ms.map_or(0, |it| it.load(Ordering::Relaxed)))
     }
 
     /// Runs the executor, loads a large argument from the object store and stores a large output there. If the object
     /// store is unavailable, the attempt waits, because repeating the work would be worse.
-    async fn work(&self, executor: &dyn Executor, trace: Option<Context>) -> Result<v1::Payload, Failure> {
+    async fn work(
+        &self,
+        executor: &dyn Executor,
+        trace: Option<Context>,
+        cpu_ms: Option<Arc<AtomicU32>>,
+    ) -> Result<v1::Payload, Failure> {
         let mut task = task(&self.assignment, &self.lease, trace);
+        task.cpu_ms = cpu_ms;
         task.handed_over.clone_from(&self.handed_over);
         if let Some(with) = self.assignment.with.as_ref().filter(|with| Payloads::is_elsewhere(with)) {
             // Rare and large futures are boxed, because every attempt would have room for them.
@@ -169,6 +177,7 @@ fn task(assignment: &v1::Assignment, lease: &v1::LeaseRef, trace: Option<Context
         timeout: assignment.attempt_timeout_ms.map(Duration::from_millis),
         traceparent: trace.map(|it| it.traceparent()),
         log: Log::default(),
+        cpu_ms: None,
         handed_over: None,
         tracestate: assignment.trace.as_ref().map(|it| it.state.clone()).filter(|state| !state.is_empty()),
     }
@@ -211,6 +220,7 @@ fn result_command(
     lease: v1::LeaseRef,
     outcome: Result<v1::Payload, Failure>,
     trace: Option<Context>,
+    cpu_ms: u32,
 ) -> v1::command::Kind {
     use v1::task_result::Outcome;
     let outcome = match outcome {
@@ -221,6 +231,7 @@ fn result_command(
         lease: Some(lease),
         outcome: Some(outcome),
         trace: trace.map(Into::into),
+        cpu_ms,
     })
 }
 

@@ -128,6 +128,8 @@ pub enum Namespace {
         #[arg(long, default_value_t = 1_000_000)]
         max_keys: u64,
     },
+    #[command(flatten)]
+    Pause(super::Pause),
     /// Delete a namespace that has no workflows, triggers and open executions.
     Delete {
         /// Name of the namespace.

@@ -206,6 +206,12 @@ pub enum Admin {
         after_help = "Without names, it creates one certificate for each service, and one for operators. Each is valid for the given hosts and for this machine.\n\nExamples:\n  nova admin certs\n  nova admin certs coordinator-1=10.0.0.1,a.example coordinator-2=10.0.0.2 api=nova.example"
     )]
     Certs(Certs),
+    /// Copy the history of an api from its file to the PostgreSQL database in `history_url`. The api may run meanwhile.
+    MoveHistory {
+        /// Config file of the api.
+        #[arg(long, short)]
+        config: PathBuf,
+    },
     /// Delete the history of an api, which must be stopped. At its next start, the api rebuilds it from the event
     /// topic.
     RebuildHistory {

@@ -3,7 +3,10 @@
 mod access;
 mod actions;
 mod admin;
+mod doctor;
 mod matching;
+mod pools;
+mod services;
 mod signal;
 mod vm;
 
@@ -16,7 +19,10 @@ pub use admin::{Admin, Certs, Coordinators, Log, Member};
 use clap::builder::NonEmptyStringValueParser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
+pub use doctor::Doctor;
 pub use matching::{Matching, Targets};
+pub use pools::{Pause, Pool, Quota, Usage};
+pub use services::{Dev, LogFormat, Serve, Service};
 pub use signal::Signal;
 pub use vm::{CreateVm, DrainHost, Vm};
 
@@ -176,7 +182,7 @@ pub enum Command {
         after_help = "Examples:\n  nova get execution 0003019a2b3c4d5e\n  nova get workflow order -o yaml\n  nova get trigger nightly\n  nova get file 0003019a2b3c4d5e6f708192a3b4c5d6/2a-0 > orders.csv\n\nThe first digits of an execution's id are enough if no other id begins with them."
     )]
     Get(Get),
-    /// List executions, workflows, triggers or workers.
+    /// List executions, workflows, triggers, workers or pauses.
     #[command(
         after_help = "Examples:\n  nova list executions --state FAILED --limit 20\n  nova list executions --workflow order --error http --since 2h\n  nova list workflows\n  nova list triggers\n  nova list workers -o wide"
     )]
@@ -231,16 +237,34 @@ pub enum Command {
     /// List or drain workers.
     #[command(subcommand)]
     Worker(Worker),
+    /// List, scale, limit or pause pools of workers.
+    #[command(subcommand)]
+    Pool(Pool),
+    /// Pause or resume a workflow.
+    #[command(subcommand)]
+    Workflow(Pause),
+    /// Show throughput, pools and the slowest workflows, live.
+    Top,
+    /// Show counts, wall time and CPU time by workflow.
+    #[command(
+        after_help = "Examples:\n  nova usage --since 24h\n  nova usage --all-namespaces --step day --csv > usage.csv"
+    )]
+    Usage(Usage),
+    /// List, set or remove quotas on usage.
+    #[command(subcommand)]
+    Quota(Quota),
     /// Create, list, show or remove triggers.
     #[command(subcommand)]
     Trigger(Trigger),
     /// Create, move and control virtual machines.
     #[command(subcommand)]
     Vm(Vm),
-    /// Say what an execution or a virtual machine waits for.
-    #[command(after_help = "Examples:\n  nova explain 0003019a2b3c4d5e\n  nova explain vm/web")]
+    /// Say what an execution, a node or a virtual machine waits for.
+    #[command(
+        after_help = "Examples:\n  nova explain 0003019a2b3c4d5e\n  nova explain 0003019a2b3c4d5e/charge\n  nova explain vm/web"
+    )]
     Explain {
-        /// Id of an execution or its first digits, or `vm/` and the name of a machine.
+        /// Id of an execution or its first digits, optionally with `/` and a node; or `vm/` and the name of a machine.
         subject: String,
     },
     /// Store an API key for later commands. It is read from the terminal or from standard input.
@@ -253,7 +277,7 @@ pub enum Command {
     /// Create, list or revoke API keys.
     #[command(subcommand)]
     Key(Key),
-    /// List, create or delete namespaces.
+    /// List, create, pause or delete namespaces.
     #[command(subcommand)]
     Namespace(Namespace),
     /// Set, list or delete the secrets that tasks use.
@@ -274,104 +298,6 @@ pub enum Command {
         #[arg(value_enum)]
         shell: clap_complete::Shell,
     },
-}
-
-/// `nova dev`.
-#[derive(Args, Debug)]
-pub struct Dev {
-    /// Data directory of the cluster.
-    #[arg(long, env = "NOVA_DATA", default_value = "data")]
-    pub data: PathBuf,
-    /// Port of the api on 127.0.0.1. The coordinator uses this port plus 10. 0 chooses free ports.
-    #[arg(long, default_value_t = 7700)]
-    pub port: u16,
-    /// Slots of the worker: how many tasks it runs at the same time.
-    #[arg(long, default_value_t = 256)]
-    pub slots: u32,
-    /// Require an API key for each request. `nova admin create-key` creates the first one.
-    #[arg(long)]
-    pub auth: bool,
-    /// Config file of the api (TOML), for example to try `oidc`. The address, the files and the name of the cluster in it
-    /// are not used.
-    #[arg(long, value_name = "FILE")]
-    pub api_config: Option<PathBuf>,
-    /// Allow `http` nodes to call this machine and private networks.
-    #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
-    pub allow_private: bool,
-    /// Mail server for `email` nodes: smtps://user:password@host.
-    #[arg(long, env = "NOVA_SMTP_URL", hide_env_values = true, value_name = "URL", default_value = "")]
-    pub smtp_url: String,
-    /// Sender of emails whose node names none.
-    #[arg(long, env = "NOVA_SMTP_FROM", value_name = "ADDRESS", default_value = "")]
-    pub smtp_from: String,
-    /// JSON file with the prices of language models.
-    #[arg(long, value_name = "FILE")]
-    pub llm_prices: Option<PathBuf>,
-    /// Address to which traces are sent (OTLP over gRPC).
-    #[arg(long, env = "OTEL_EXPORTER_OTLP_ENDPOINT", value_name = "URL")]
-    pub otlp: Option<String>,
-    /// Share of executions that are traced, from 0.0 to 1.0. A `traceparent` header of the request takes precedence.
-    #[arg(long, default_value_t = 1.0, value_name = "SHARE")]
-    pub trace_ratio: f64,
-    /// Print `ready <url>` on stdout once the cluster is ready.
-    #[arg(long)]
-    pub announce: bool,
-    /// File in which the worker records every attempt, synced to disk, for tests.
-    #[arg(long, hide = true)]
-    pub ledger: Option<PathBuf>,
-    /// Name of the cluster. Data of another cluster is refused. For a restored backup, use the name that it was
-    /// restored with.
-    #[arg(long, default_value = nova_all_in_one::CLUSTER, value_parser = NonEmptyStringValueParser::new())]
-    pub cluster: String,
-    /// Addresses of coordinators in other processes, instead of one in this process. Their cluster must have 8 shards.
-    #[arg(long = "coordinator", hide = true, value_name = "URL")]
-    pub coordinators: Vec<String>,
-}
-
-/// `nova serve`.
-#[derive(Args, Debug)]
-pub struct Serve {
-    /// Service to start.
-    #[arg(value_enum)]
-    pub service: Service,
-    /// Config file of the service (TOML).
-    #[arg(long, short)]
-    pub config: Option<PathBuf>,
-    /// Override one setting, for example `--set listen=127.0.0.1:7701`.
-    #[arg(long = "set", value_name = "FIELD=VALUE")]
-    pub overrides: Vec<String>,
-    /// Print the effective configuration and exit.
-    #[arg(long)]
-    pub print_config: bool,
-    /// Format of log lines. Default: the value of `NOVA_LOG_FORMAT`, or else `text` on a terminal and `json` elsewhere.
-    #[arg(long, value_enum, value_name = "FORMAT")]
-    pub log_format: Option<LogFormat>,
-}
-
-/// Format of log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
-    /// Readable text.
-    Text,
-    /// One JSON object per line.
-    Json,
-}
-
-/// A service of a cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Service {
-    /// A member of the group that replicates the state of the cluster.
-    Coordinator,
-    /// Passes commands from the bus to the coordinator, and messages of the coordinator to the bus.
-    Scheduler,
-    /// Runs tasks.
-    Worker,
-    /// Starts executions from schedules and topics.
-    Trigger,
-    /// Serves the REST API.
-    Api,
-    /// Runs virtual machines.
-    Machines,
 }
 
 /// Arguments of commands that read documents.
@@ -525,6 +451,8 @@ pub enum ListKind {
     /// Workers.
     #[value(alias = "worker")]
     Workers,
+    /// Paused pools, namespaces and workflows.
+    Pauses,
 }
 
 /// `nova worker`.
@@ -568,57 +496,4 @@ pub enum Trigger {
         #[arg(long, short)]
         yes: bool,
     },
-}
-
-/// `nova doctor`.
-#[derive(Args, Debug)]
-pub struct Doctor {
-    /// Addresses of the coordinators. One that answers is enough to find the others.
-    #[command(flatten)]
-    pub at: Coordinators,
-    /// Addresses of apis whose histories are checked.
-    #[arg(long = "api", value_delimiter = ',', value_name = "URL")]
-    pub apis: Vec<String>,
-    /// `observe` addresses of schedulers, workers and trigger services, to check whether they receive records from the
-    /// bus.
-    #[arg(long = "service", value_delimiter = ',', value_name = "URL")]
-    pub services: Vec<String>,
-    /// Config file of a service, from which the addresses of coordinators, brokers and api are read.
-    #[arg(long, short)]
-    pub config: Option<PathBuf>,
-    /// Addresses of Kafka brokers, to check them and their topics.
-    #[arg(long)]
-    pub bootstrap: Option<String>,
-    /// Prefix of all topic names.
-    #[arg(long, default_value = "")]
-    pub prefix: String,
-    /// Expected number of replicas of each topic.
-    #[arg(long, default_value_t = 3)]
-    pub replicas: u16,
-    /// Expected number of partitions of the event topic.
-    #[arg(long, default_value_t = nova_bus::Layout::default().events)]
-    pub events: u32,
-    /// The same as `--output json`.
-    #[arg(long)]
-    pub json: bool,
-    /// Warn if the clock of a member differs from the median of all members by this many milliseconds. Fail at ten
-    /// times as many.
-    #[arg(long, default_value_t = 500)]
-    pub max_skew_ms: u64,
-    /// Warn if the median sync of a log takes this many milliseconds. Fail at ten times as many.
-    #[arg(long, default_value_t = 50)]
-    pub max_sync_ms: u64,
-    /// Warn if less than this share of a disk is free, in percent. Fail at a quarter of it.
-    #[arg(long, default_value_t = 10)]
-    pub min_free_percent: u64,
-    /// Warn if a member lacks this many log entries that were committed a second ago, or has not applied this many.
-    #[arg(long, default_value_t = 1_000)]
-    pub max_lag_entries: u64,
-    /// Warn if a scheduler has not read this many commands of one shard, or an api this many events. Fail at ten times
-    /// as many.
-    #[arg(long, default_value_t = 1_000)]
-    pub max_lag_records: u64,
-    /// Warn if the history of an api is this many seconds out of date. Fail at ten times as many.
-    #[arg(long, default_value_t = 30)]
-    pub max_history_age_s: u64,
 }

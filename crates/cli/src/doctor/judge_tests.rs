@@ -33,7 +33,7 @@ fn answer(number: u64) -> v1::DescribeResponse {
 }
 
 fn queued(pool: &str, kind: &str, tasks: u64) -> v1::QueuedTasks {
-    v1::QueuedTasks { pool: pool.into(), kind: kind.into(), tasks }
+    v1::QueuedTasks { pool: pool.into(), kind: kind.into(), tasks, ..Default::default() }
 }
 
 fn service(url: &str, said: Result<Said, String>) -> Service {

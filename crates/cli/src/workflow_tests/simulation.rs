@@ -383,7 +383,7 @@ impl Simulation<'_> {
                 node: "".into(),
             }),
         };
-        self.later(after_ms, Command::Result(TaskResult { lease: assignment.lease, outcome }));
+        self.later(after_ms, Command::Result(TaskResult { cpu_ms: 0, lease: assignment.lease, outcome }));
         Ok(())
     }
 
@@ -402,6 +402,7 @@ impl Simulation<'_> {
             traceparent: None,
             tracestate: None,
             log: Default::default(),
+            cpu_ms: None,
             handed_over: None,
         })
     }

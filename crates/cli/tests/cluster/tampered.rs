@@ -178,10 +178,11 @@ async fn results_without_a_lease_do_not_count(rig: &mut Rig) {
     let result = |lease: &v1::LeaseRef| {
         let payload = v1::Payload { kind: Some(v1::payload::Kind::Inline(Bytes::from_static(b"\"forged\""))) };
         let outcome = Some(v1::task_result::Outcome::Completed(payload));
-        v1::command::Kind::Result(v1::TaskResult { lease: Some(lease.clone()), outcome, trace: None })
+        v1::command::Kind::Result(v1::TaskResult { cpu_ms: 0, lease: Some(lease.clone()), outcome, trace: None })
     };
     let failure = v1::Failure { code: "forged".into(), ..v1::Failure::default() };
     let failed = v1::TaskResult {
+        cpu_ms: 0,
         lease: Some(never.clone()),
         outcome: Some(v1::task_result::Outcome::Failed(failure)),
         trace: None,

@@ -281,3 +281,21 @@ async fn a_development_cluster_with_https_becomes_ready() {
     let cluster = DevCluster::start_in(&nova, &options, Dir::temporary().unwrap()).await.unwrap();
     cluster.rest().apply(NOOP).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_namespace_in_a_document_needs_a_permission_too() {
+    let guarded = Guarded::start();
+    let shop = json!({ "name": "shop" });
+    assert_eq!(guarded.ask(Method::POST, "/api/v1/namespaces", "default", &guarded.admin, Some(&shop)).await.0, 201);
+    let (token, _) = guarded.key("shop", &["editor@shop"]).await;
+    for (namespace, expected) in [("default", 403), ("shop", 201)] {
+        let document = json!({
+            "apiVersion": "nova/v1", "kind": "Workflow",
+            "metadata": { "name": "stray", "namespace": namespace },
+            "spec": { "do": [{ "id": "a", "type": "set" }] },
+        });
+        let (status, body) = guarded.ask(Method::POST, "/api/v1/workflows", "shop", &token, Some(&document)).await;
+        assert_eq!(status, expected, "{body:#}");
+    }
+    assert_eq!(guarded.ask(Method::GET, "/api/v1/workflows/stray", "default", &guarded.admin, None).await.0, 404);
+}

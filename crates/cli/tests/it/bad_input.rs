@@ -128,7 +128,7 @@ async fn wrong_arguments_of_coordinators_are_invalid_arguments() {
         leader.acquire_shards(v1::AcquireShardsRequest { owner: 7, held, ..Default::default() }).await.map(drop),
         leader.subscribe(v1::SubscribeRequest { owner: 7, shards: subscribed }).await.map(drop),
         leader
-            .get_execution(v1::GetExecutionRequest { execution: vec![1; 3].into(), without_nodes: false })
+            .get_execution(v1::GetExecutionRequest { execution: vec![1; 3].into(), ..Default::default() })
             .await
             .map(drop),
         leader.remove_member(v1::RemoveMemberRequest { id: 9 }).await.map(drop),

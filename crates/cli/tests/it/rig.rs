@@ -59,6 +59,43 @@ impl Dev {
         Self::at_port(None, flags)
     }
 
+    /// Starts with these settings of the api.
+    pub fn with_api(dir: TempDir, settings: &str, flags: &[&str]) -> Self {
+        let file = dir.path().join("api.toml");
+        std::fs::write(&file, settings).unwrap();
+        let flags = ["--api-config", file.to_str().unwrap()].iter().chain(flags).map(|&it| it.to_owned()).collect();
+        Self::start_as(dir, DevOptions { flags, ..DevOptions::default() })
+    }
+
+    /// Stores a workflow with these fields of `spec`.
+    pub async fn workflow(&self, name: &str, spec: &str) {
+        self.apply(&format!(
+            "{{ apiVersion: nova/v1, kind: Workflow, metadata: {{ name: {name} }}, spec: {{ {spec} }} }}"
+        ))
+        .await;
+    }
+
+    /// Starts an execution, and returns its id.
+    pub async fn begin(&self, workflow: &str) -> String {
+        let (_, body) = self.submit(&json!({ "workflow": workflow }), &[]).await;
+        body["id"].as_str().unwrap_or_else(|| panic!("{body:#}")).to_owned()
+    }
+
+    /// All output of a command, with single spaces between its words.
+    pub fn says(&self, command: &str) -> String {
+        let Output { stdout, stderr, .. } = self.nova(&command.split(' ').collect::<Vec<_>>());
+        text(&[stdout, stderr].concat()).split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    /// Repeats a command until its output contains a text.
+    pub async fn until_says(&self, command: &str, wanted: &str) {
+        let check = || async {
+            let said = self.says(command);
+            if said.contains(wanted) { Ok(()) } else { Err(said) }
+        };
+        nova_testkit::until(wanted, SOON, check).await.unwrap();
+    }
+
     pub fn at_port(port: Option<u16>, flags: &[&str]) -> Self {
         let flags = flags.iter().map(|&flag| flag.to_owned()).collect();
         Self::start_as(tempfile::tempdir().unwrap(), DevOptions { flags, port, ..DevOptions::default() })

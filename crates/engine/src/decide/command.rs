@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use nova_plants::Plant;
-use nova_program::SETTINGS_SINCE;
+use nova_program::{POLICIES_SINCE, SETTINGS_SINCE};
 
 use super::node::{FailureHandling, failure, too_large};
 use super::{Decider, NoEffect, text_fits};
@@ -131,7 +131,10 @@ impl<'s> Decider<'s> {
             Some(version) if version.hash != submit.hash => Rejection::WorkflowChanged,
             Some(_) if namespace.open >= namespace.spec.max_open_executions => Rejection::QuotaExecutions,
             Some(_) if shard.executions.len() as u64 >= limits::OPEN_PER_SHARD => Rejection::BacklogFull,
-            Some(version) => return Admitted::New(Arc::clone(version), source),
+            Some(version) => match self.state.policies().quota_reached(version, self.state.now) {
+                Some(until) => Rejection::QuotaUsage { until },
+                None => return Admitted::New(Arc::clone(version), source),
+            },
         };
         Admitted::Rejected(why, source)
     }
@@ -213,6 +216,9 @@ impl<'s> Decider<'s> {
         let Some((held, at)) = self.lease(shard, &result.lease) else { return self.stale(shard, &result.lease) };
         self.say(Event::LeaseEnded(result.lease.worker, result.lease.token));
         let Some(found) = self.state.at(at) else { return Ok(()) };
+        if result.cpu_ms > 0 && self.state.level >= POLICIES_SINCE {
+            self.say(Event::CpuUsed(at, result.cpu_ms));
+        }
         if held.revoking {
             self.after_stop(at, &found);
             return self.stale(shard, &result.lease);

@@ -10,6 +10,7 @@ mod leave;
 mod limit;
 mod local;
 mod node;
+mod pause;
 mod repeat;
 mod scope;
 mod signal;
@@ -113,12 +114,17 @@ impl Decider<'_> {
     }
 
     fn work(&mut self, work: Work) {
-        if !matches!(work, Work::Suspend(..)) && self.is_suspended(work.execution()) {
+        let id = work.execution();
+        if !matches!(work, Work::Suspend(..) | Work::Pause(_) | Work::Sweep(_))
+            && (self.is_suspended(id) || (self.state.policies().has_pauses() && self.pause_before_step(id)))
+        {
             self.say(Event::WorkKept(work));
             return;
         }
         match work {
             Work::Suspend(execution, resume) => self.follow(execution, resume),
+            Work::Pause(execution) => self.follow_pauses(execution),
+            Work::Sweep(from) => self.sweep(from),
             Work::Enter(execution, scope, from) => self.enter(execution, scope, from),
             Work::Begin(at) => self.begin(at),
             Work::Join(at) => self.join(at),

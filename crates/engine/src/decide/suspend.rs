@@ -31,26 +31,29 @@ impl Decider<'_> {
             self.reply(shard, reply_to, Answer::Cancelling { execution: id });
             return Ok(());
         }
-        if resume {
-            self.resume(id, by);
-        } else {
+        let resumed = resume && self.resume_unless_paused(id, by);
+        if !resume {
             self.suspend(id, cut(reason), by);
         }
-        self.reply(shard, reply_to, Answer::Suspended { execution: id, resumed: resume });
+        self.reply(shard, reply_to, Answer::Suspended { execution: id, resumed });
         Ok(())
     }
 
     /// A called execution is suspended and resumed with its caller.
     pub(super) fn follow(&mut self, id: ExecutionId, resume: bool) {
         if resume {
-            self.resume(id, "");
+            self.resume_unless_paused(id, "");
         } else {
             self.suspend(id, "the calling execution is suspended", "");
         }
     }
 
-    fn suspend(&mut self, id: ExecutionId, reason: &str, by: &str) {
-        let Some(execution) = self.state.open(id).filter(|execution| execution.suspension().is_none()) else { return };
+    pub(super) fn suspend(&mut self, id: ExecutionId, reason: &str, by: &str) {
+        let Some(execution) = self.state.open(id) else { return };
+        if execution.suspension().is_some() {
+            self.say(Event::SuspendedByPause(id, false));
+            return;
+        }
         self.say(Event::Suspended(id, reason.into(), self.known_by(by)));
         for (scope, live) in &execution.scopes {
             let nodes = execution.workflow.program.body(live.body).nodes.clone().map(nova_program::NodeIx);

@@ -18,7 +18,7 @@ use crate::limits;
 use crate::output::Refusal;
 use crate::payload::Failure;
 use crate::quarantine::{self, Action};
-use crate::queue::Next;
+use crate::queue::{Class, Next};
 use crate::state::{State, Worker, WorkflowVersion};
 use crate::work::At;
 
@@ -324,6 +324,10 @@ impl Decider<'_> {
             self.say(Event::Cancelled(at));
             return;
         }
+        let policies = self.state.policies();
+        if (policies.has_pauses() || policies.has_limits()) && self.hold_back(at, next) {
+            return;
+        }
         let token = self.token();
         self.say(Event::Leased { at, key, worker, token });
     }
@@ -331,7 +335,7 @@ impl Decider<'_> {
 
 /// The next task for which a capable worker has a free slot, and the capable worker with the most free slots.
 pub(crate) fn pick(state: &State) -> Option<Next<'_, WorkerId>> {
-    state.queue.next(|(pool, kind)| {
+    let free = |(pool, kind): &Class| {
         let able = state.workers.free.iter().filter(|((of, kinds), _)| **of == **pool && kinds.contains(kind));
         if nova_plants::is(Plant::UnorderedApply) {
             let all: std::collections::HashSet<WorkerId> =
@@ -339,7 +343,15 @@ pub(crate) fn pick(state: &State) -> Option<Next<'_, WorkerId>> {
             return all.into_iter().next();
         }
         able.filter_map(|(_, free)| free.last()).max().map(|(_, worker)| *worker)
-    })
+    };
+    let next = state.queue.next(free);
+    if !state.queue.has_held() {
+        return next;
+    }
+    let next = next.and_then(|next| {
+        Some((&*state.worker(next.worker)?.pool, &state.open(next.queued.execution)?.workflow.namespace, next))
+    });
+    state.queue.next_released(state.policies(), next, free)
 }
 
 fn refuse<T>(refusal: Refusal) -> Result<T, NoEffect> {

@@ -62,6 +62,9 @@ impl State {
         if root.is_some_and(|(_, root)| !root.is_cancelled()) {
             self.publish(id, ExecutionEvent::CancelRequested { reason: reason.clone(), by: AddedField::default() });
             self.on_scope_stopping(id, crate::ids::ScopeId(0), Ending::Cancelled(reason));
+            if self.policies().has_pauses() {
+                self.want(Work::Pause(id));
+            }
         }
     }
 

@@ -10,6 +10,7 @@ mod iteration;
 mod limit;
 mod node;
 mod outbox;
+mod policies;
 mod recover;
 mod suspend;
 mod worker;
@@ -45,6 +46,11 @@ pub fn evolve(state: &mut State, event: Event) {
         }
         Event::Suspended(id, reason, by) => state.on_suspended(id, reason, by),
         Event::Resumed(id, by) => state.on_resumed(id, by),
+        Event::SuspendedByPause(id, by_pause) => state.on_suspended_by_pause(id, by_pause),
+        Event::HeldBack(at, key, since) => state.on_held_back(at, key, since),
+        Event::CpuUsed(at, ms) => {
+            state.publish(at.execution, crate::output::ExecutionEvent::CpuUsed { node: state.node_ref(at), ms });
+        }
         Event::Unqueued(at) => state.on_unqueued(at),
         Event::WorkKept(work) => state.keep_work(work),
         Event::Offered(id, scope, subject, token) => state.on_offered(id, scope, subject, token),
@@ -188,20 +194,24 @@ pub fn evolve(state: &mut State, event: Event) {
             state.catalogue.revision += 1;
         }
         Event::SettingPut(setting) => {
-            state.catalogue.settings.0.insert(setting.name, setting.value);
-            state.catalogue.revision += 1;
+            state.catalogue.settings.0.insert(setting.name.clone(), setting.value);
+            state.on_setting_changed(&setting.name.0);
         }
         Event::SettingDeleted(name) => {
             state.catalogue.settings.0.remove(&name);
-            state.catalogue.revision += 1;
+            state.on_setting_changed(&name.0);
         }
         Event::NamespaceDeleted(name) => {
             state.catalogue.namespaces.remove(&name);
             state.catalogue.settings.0.retain(|(_, namespace, _), _| *namespace != name);
+            state.index_policies();
             state.catalogue.revision += 1;
         }
         Event::NumbersSkipped => state.on_numbers_skipped(),
-        Event::LevelRaised(level) => state.level = level,
+        Event::LevelRaised(level) => {
+            state.level = level;
+            state.index_policies();
+        }
         Event::BusReplaced => {
             for shard in state.shards.iter_mut().map(Arc::make_mut) {
                 (shard.next_offset, shard.before) = (Offset(0), 0);

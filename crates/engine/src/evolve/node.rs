@@ -101,6 +101,9 @@ impl State {
         self.next_queue += 1;
         let queued = Queued { execution: at.execution, scope: at.scope, node: at.node, since: now };
         self.queue.insert(class, &workflow.namespace, key, queued);
+        if self.policies().has_pauses() && self.policies().pauses_pool(class.0) {
+            self.want(Work::Pause(at.execution));
+        }
         let timer = timeout.map(|ms| {
             let due = TimeMs(now.0.saturating_add(ms));
             self.set_timer(due, Timer::Node(at.execution, at.scope, at.node))

@@ -5,7 +5,7 @@ use nova_program::NodeIx;
 use crate::ids::{ExecutionId, TimeMs};
 use crate::output::{ExecutionEvent, NodeState};
 use crate::quarantine::AddedField;
-use crate::state::{State, Suspension, Timer, TimerId};
+use crate::state::{Execution, State, Suspension, Timer, TimerId};
 use crate::work::{At, Work};
 
 impl State {
@@ -13,8 +13,19 @@ impl State {
         let since = self.now;
         let Some(shard) = self.shard_mut(id.shard()) else { return };
         let Some(execution) = shard.executions.live_mut(id) else { return };
-        execution.extras.0.change(|extras| extras.suspension = Some(Suspension { since, work: Vec::new() }));
+        execution
+            .extras
+            .0
+            .change(|extras| extras.suspension = Some(Suspension { since, work: Vec::new(), by_pause: false }));
+        let timers = timers_of(execution);
         shard.executions.note_suspended(true);
+        // A timer that is overdue would later be taken for one that fired before the suspension.
+        for (old, timer) in timers {
+            if self.level >= nova_program::POLICIES_SINCE && old.0 < since && self.timers.contains_key(&old) {
+                self.clear_timer(Some(old));
+                self.renew(old, timer, since.0 - old.0.0);
+            }
+        }
         self.publish(id, ExecutionEvent::Suspended { reason, by: AddedField(by) });
         self.may_rest(id);
     }
@@ -47,15 +58,7 @@ impl State {
         let Some(shard) = self.shard_mut(id.shard()) else { return };
         let Some(execution) = shard.executions.live_mut(id) else { return };
         let Some(suspension) = execution.extras.0.change(|extras| extras.suspension.take()) else { return };
-        let mut timers: Vec<(TimerId, Timer)> =
-            execution.total.map(|total| (total, Timer::Execution(id))).into_iter().collect();
-        for (scope, live) in &execution.scopes {
-            let nodes = execution.workflow.program.body(live.body).nodes.clone().map(NodeIx);
-            for (node, record) in nodes.zip(&live.nodes).filter(|(_, record)| !record.ended()) {
-                timers.extend(record.timer.map(|timer| (timer, Timer::Node(id, *scope, node))));
-                timers.extend(record.total.map(|timer| (timer, Timer::NodeTotal(id, *scope, node))));
-            }
-        }
+        let timers = timers_of(execution);
         shard.executions.note_suspended(false);
         let stood = now.0 - suspension.since.0;
         for (old, timer) in timers {
@@ -93,4 +96,18 @@ impl State {
             Timer::Key(..) => {}
         }
     }
+}
+
+fn timers_of(execution: &Execution) -> Vec<(TimerId, Timer)> {
+    let id = execution.id;
+    let mut timers: Vec<(TimerId, Timer)> =
+        execution.total.map(|total| (total, Timer::Execution(id))).into_iter().collect();
+    for (scope, live) in &execution.scopes {
+        let nodes = execution.workflow.program.body(live.body).nodes.clone().map(NodeIx);
+        for (node, record) in nodes.zip(&live.nodes).filter(|(_, record)| !record.ended()) {
+            timers.extend(record.timer.map(|timer| (timer, Timer::Node(id, *scope, node))));
+            timers.extend(record.total.map(|timer| (timer, Timer::NodeTotal(id, *scope, node))));
+        }
+    }
+    timers
 }

@@ -10,7 +10,7 @@ use crate::limits;
 use crate::output::{Assignment, ExecutionEvent, MessageBody, NodeRef, NodeState};
 use crate::payload::Payload;
 use crate::quarantine::{AddedField, Quarantine};
-use crate::state::{AfterStop, Lease, QueueKey, State, Timer, Worker};
+use crate::state::{AfterStop, Lease, QueueKey, State, Timer, Worker, WorkflowVersion};
 use crate::work::At;
 
 impl State {
@@ -88,10 +88,10 @@ impl State {
             worker.boot = register.boot;
         });
         for lease in &leases {
-            let namespace = self.open(lease.execution).map(|execution| Arc::clone(&execution.workflow.namespace));
-            if let (Some(worker), Some(namespace)) = (self.worker(id), namespace) {
+            let workflow = self.open(lease.execution).map(|execution| Arc::clone(&execution.workflow));
+            if let (Some(worker), Some(workflow)) = (self.worker(id), workflow) {
                 let pool = Arc::clone(&worker.pool);
-                self.queue.slot_begun(&pool, &namespace);
+                self.slot_begun(&pool, &workflow);
             }
         }
     }
@@ -171,7 +171,7 @@ impl State {
         self.change_worker(id, |worker| {
             worker.leases.insert(token, held);
         });
-        self.queue.slot_begun(&pool, &workflow.namespace);
+        self.slot_begun(&pool, &workflow);
         let node = NodeRef { scope: at.scope, node: at.node, visit };
         self.publish(at.execution, ExecutionEvent::AttemptStarted { node, attempt, worker: id, token });
     }
@@ -193,11 +193,17 @@ impl State {
         }
     }
 
+    fn slot_begun(&mut self, pool: &Arc<str>, workflow: &WorkflowVersion) {
+        self.queue.slot_begun(pool, &workflow.namespace);
+        self.policies.0.count(workflow, pool, 1);
+    }
+
     /// Releases the slot that the namespace of the lease uses in the pool of the worker.
     fn slot_ended(&mut self, id: WorkerId, lease: &Lease) {
         let (Some(worker), Some(execution)) = (self.worker(id), self.open(lease.execution)) else { return };
-        let (pool, namespace) = (Arc::clone(&worker.pool), Arc::clone(&execution.workflow.namespace));
-        self.queue.slot_ended(&pool, &namespace);
+        let (pool, workflow) = (Arc::clone(&worker.pool), Arc::clone(&execution.workflow));
+        self.queue.slot_ended(&pool, &workflow.namespace);
+        self.policies.0.count(&workflow, &pool, -1);
     }
 
     pub(super) fn on_revoked(&mut self, at: At, after: AfterStop) {

@@ -43,7 +43,9 @@ mod has {
     pub(super) const WATCHERS: u64 = 1 << 8;
     pub(super) const SUSPENDED: u64 = 1 << 9;
     pub(super) const PERMITS: u64 = 1 << 10;
-    pub(super) const ALL: u64 = (1 << 11) - 1;
+    /// Written only from feature level 6 on.
+    pub(super) const PAUSED: u64 = 1 << 11;
+    pub(super) const ALL: u64 = (1 << 12) - 1;
 }
 
 /// Bits of the flags of a scope instance. The two lowest are its phase.

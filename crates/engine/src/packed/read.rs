@@ -204,7 +204,10 @@ impl<'a> Reader<'a> {
 
     /// Reads what only few executions have.
     fn extras(&mut self, flags: u64, id: ExecutionId) -> Result<Rare<Extras>, BadPack> {
-        let suspension = self.when(flags & has::SUSPENDED, |from| from.suspension(id))?;
+        let suspension = self.when(flags & has::SUSPENDED, |from| from.suspension(id, flags & has::PAUSED != 0))?;
+        if suspension.is_none() && flags & has::PAUSED != 0 {
+            return Err(RANGE);
+        }
         let permits = self.when(flags & has::PERMITS, Self::permits)?.unwrap_or_default();
         let earlier = self.when(flags & has::EARLIER, |from| {
             from.list(|from| {

@@ -10,7 +10,7 @@ use crate::work::{At, Work};
 
 impl Writer<'_> {
     pub(super) fn suspension(&mut self, suspension: &Suspension) {
-        let Suspension { since, work } = suspension;
+        let Suspension { since, work, by_pause: _ } = suspension;
         self.time(*since);
         self.number(work.len() as u64);
         for work in work {
@@ -29,6 +29,7 @@ impl Writer<'_> {
                 Work::Stop(_, scope, from) => (5, scope, from),
                 Work::Loop(at) => (6, at.scope, at.node.0),
                 Work::Suspend(_, resume) => (7, ScopeId(0), u32::from(resume)),
+                Work::Pause(_) | Work::Sweep(_) => unreachable!("these steps never wait"),
             };
             self.number(kind);
             self.number(u64::from(scope.0));
@@ -38,7 +39,7 @@ impl Writer<'_> {
 }
 
 impl Reader<'_> {
-    pub(super) fn suspension(&mut self, execution: ExecutionId) -> Result<Suspension, BadPack> {
+    pub(super) fn suspension(&mut self, execution: ExecutionId, by_pause: bool) -> Result<Suspension, BadPack> {
         let since = self.time()?;
         let work = self.list(|from| {
             let kind = from.number()?;
@@ -56,6 +57,6 @@ impl Reader<'_> {
                 _ => Work::Suspend(execution, number != 0),
             })
         })?;
-        Ok(Suspension { since, work })
+        Ok(Suspension { since, work, by_pause })
     }
 }

@@ -51,6 +51,7 @@ pub fn pack(execution: &Execution, out: &mut Vec<u8>) {
         (has::EARLIER, earlier.is_some()),
         (has::WATCHERS, !watchers.0.is_empty()),
         (has::SUSPENDED, suspension.is_some()),
+        (has::PAUSED, suspension.is_some_and(|it| it.by_pause)),
         (has::PERMITS, permits.is_some()),
     ];
     out.number(mask(&flags));

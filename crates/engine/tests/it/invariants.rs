@@ -197,10 +197,11 @@ pub fn check(state: &State) {
         .collect();
     assert_eq!(queued, in_queue, "the queue is what its nodes say");
     assert_eq!(state.queue.len() as usize, in_queue.len());
-    let oldest = state.queue.iter().map(|(_, _, _, it)| it.since).min();
+    let oldest = state.queue.iter().filter(|it| !state.queue.is_held(it.2)).map(|(_, _, _, it)| it.since).min();
     assert_eq!(state.queue.oldest(), oldest, "no task has waited longer");
     let mut anew = state.clone();
     anew.rebuild_indexes();
+    assert_eq!(anew.policies(), state.policies(), "limits count the slots in use");
     assert!(anew.queue == state.queue, "the order of the queue follows from the leases and the waiting nodes");
     let set: BTreeSet<_> =
         state.timers.iter().filter(|(_, it)| !matches!(it, Timer::Key(..))).map(|(id, _)| id).collect();

@@ -158,7 +158,7 @@ fn run(bytes: &[u8]) {
                 Fate::TimeOut => TaskOutcome::Failed(failure("timeout.attempt", true)),
                 Fate::WhenFalse => panic!("its `when` is false, and yet it runs"),
             };
-            rig.commands(vec![Command::Result(TaskResult { lease, outcome })]);
+            rig.commands(vec![Command::Result(TaskResult { cpu_ms: 0, lease, outcome })]);
         } else if let Some(offer) = offers.get(choice - leases.len()) {
             let Subject::Prepare(node) = offer.subject else { panic!("only nodes are evaluated") };
             let execution = rig.state.execution(offer.execution).expect("it is open").execution;

@@ -166,7 +166,11 @@ fn what_is_too_large_fails_its_node() {
     rig.register("one", 1, 0);
     rig.submit();
     let lease = rig.assignments()[0].lease;
-    rig.commands(vec![Command::Result(TaskResult { lease, outcome: TaskOutcome::Completed(large.clone()) })]);
+    rig.commands(vec![Command::Result(TaskResult {
+        cpu_ms: 0,
+        lease,
+        outcome: TaskOutcome::Completed(large.clone()),
+    })]);
     assert!(matches!(&finished(&mut rig)[..], [Outcome::Failed(failure)] if &*failure.code == "limit.payload"));
     // The limit also applies to variables, wherever they are written.
     let mut rig = Rig::new(program("list vars n=0\n  s choose\n    list x\n      a wait 10\n"));

@@ -8,6 +8,7 @@ mod joins;
 mod life;
 mod limits;
 mod parked;
+mod pauses;
 mod policy;
 mod queue;
 mod rig;

@@ -6,6 +6,7 @@ use nova_engine::ids::ExecutionId;
 use nova_engine::input::{Command, EntryBody, Namespace};
 use nova_engine::limits::HEAD_START_MS;
 use nova_engine::output::Assignment;
+use nova_engine::policies::{LIMIT, WEIGHT};
 use nova_program::{NodeKind, Program};
 use proptest::prelude::*;
 
@@ -104,6 +105,47 @@ fn a_flood_does_not_keep_other_namespaces_waiting() {
     let mut used = BTreeMap::new();
     held.iter().for_each(|it| *used.entry(&*it.namespace).or_insert(0) += 1);
     assert_eq!(used, [("default", 4), ("quiet", 4)].into());
+}
+
+#[test]
+fn weights_change_the_shares_of_a_backlog_that_has_formed() {
+    let mut rig = Rig::new(program("list\n  a noop\n"));
+    put(&mut rig, "other", program("list\n  a noop\n"));
+    submit(&mut rig, "default", 100);
+    submit(&mut rig, "other", 100);
+    rig.register("one", 8, 0);
+    rig.policy(WEIGHT, "other", "default", Some(10));
+    for (weight, slots) in [(Some(30), 6), (Some(10), 4), (None, 1)] {
+        rig.policy(WEIGHT, "default", "default", weight);
+        let results = rig.assignments().iter().map(|it| completed(it.lease)).collect();
+        rig.commands(results);
+        invariants::check(&rig.state);
+        assert_eq!(["default", "other"].map(|it| rig.state.queue.used("default", it)), [slots, 8 - slots]);
+    }
+}
+
+#[test]
+fn a_limit_below_what_runs_stops_nothing_keeps_the_order_and_lets_other_workflows_pass() {
+    let mut rig = Rig::new(program("list\n  a noop\n"));
+    rig.put("default", "other", [7; 32], program("list\n  a noop\n"));
+    rig.register("one", 3, 0);
+    let ids = submit(&mut rig, "default", 300);
+    let running = rig.assignments();
+    rig.policy(LIMIT, "default", "w/default", Some(1));
+    let mut other = rig.submission();
+    other.workflow = "other".into();
+    rig.commands(vec![Command::Submit(other.clone())]);
+    let given = |rig: &mut Rig| rig.assignments().iter().map(|it| it.lease.execution).collect::<Vec<_>>();
+    for (ended, next) in running.iter().zip([vec![other.execution], vec![], vec![ids[3]]]) {
+        rig.complete(ended.lease);
+        invariants::check(&rig.state);
+        assert_eq!((given(&mut rig), rig.state.next_due()), (next, None));
+    }
+    let queue = &rig.state.queue;
+    assert_eq!(queue.backlogs(rig.state.policies()).values().map(|it| it.limited).sum::<u64>(), 296);
+    assert!(queue.iter().map(|(_, namespace, key, _)| queue.ahead("default", namespace, "w", key)).eq(0..296));
+    rig.policy(LIMIT, "default", "w/default", None);
+    assert_eq!(given(&mut rig), [ids[4]]);
 }
 
 #[test]

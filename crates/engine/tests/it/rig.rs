@@ -98,6 +98,19 @@ impl Rig {
         verdict
     }
 
+    /// Stores a policy, or removes it.
+    pub fn policy(&mut self, kind: &str, namespace: &str, name: &str, value: Option<u64>) {
+        self.entry(EntryBody::RaiseLevel { to: nova_program::POLICIES_SINCE });
+        let name = (kind.into(), namespace.into(), name.into());
+        self.entry(match value {
+            Some(value) => {
+                let setting = nova_engine::input::Setting { name, value: value.to_string().into() };
+                EntryBody::PutSetting { setting, only_new: false, replaces: None }
+            }
+            None => EntryBody::DeleteSetting { name, replaces: None },
+        });
+    }
+
     pub fn grant(&mut self, owner: u64) {
         let verdict = self.entry(EntryBody::Grant { shard: SHARD, after: self.epoch, owner: OwnerId(owner) });
         assert!(matches!(verdict, Verdict::Applied(_)), "{verdict:?}");
@@ -191,7 +204,7 @@ impl Rig {
 
     pub fn fail(&mut self, lease: LeaseRef, code: &str, retryable: bool) -> Verdict {
         let outcome = TaskOutcome::Failed(failure(code, retryable));
-        self.commands(vec![Command::Result(TaskResult { lease, outcome })])
+        self.commands(vec![Command::Result(TaskResult { cpu_ms: 0, lease, outcome })])
     }
 
     pub fn answer(&mut self, offer: &Offer, outcome: LocalOutcome) -> Verdict {
@@ -200,7 +213,7 @@ impl Rig {
 }
 
 pub fn completed(lease: LeaseRef) -> Command {
-    Command::Result(TaskResult { lease, outcome: TaskOutcome::Completed(json("1")) })
+    Command::Result(TaskResult { cpu_ms: 0, lease, outcome: TaskOutcome::Completed(json("1")) })
 }
 
 pub fn checksum(offset: u64) -> u64 {

@@ -9,6 +9,7 @@ use nova_engine::input::{
 use nova_engine::limits::QUARANTINE_SINCE;
 use nova_engine::output::{ExecutionEvent, MessageBody, Offer, Outcome, Subject, Verdict};
 use nova_engine::payload::Payload;
+use nova_engine::policies::{ALL, LIMIT, PAUSE};
 use nova_engine::signals::Mailbox;
 use nova_program::{NodeKind, Program, SendTo, VarIx, WaitTime};
 
@@ -198,7 +199,7 @@ fn command(tape: &mut Tape<'_>, rig: &mut Rig, seen: &mut Seen) -> Option<Comman
         2..=4 => crate::rig::completed(*recent(tape, &seen.leases)?),
         5 | 6 => {
             let outcome = TaskOutcome::Failed(failure("task.bad", !tape.one_in(3)));
-            Command::Result(TaskResult { lease: *recent(tape, &seen.leases)?, outcome })
+            Command::Result(TaskResult { cpu_ms: 0, lease: *recent(tape, &seen.leases)?, outcome })
         }
         7 => Command::Stopped { lease: *recent(tape, &seen.leases)? },
         9 => {
@@ -233,6 +234,14 @@ fn register(tape: &mut Tape<'_>, rig: &Rig) -> EntryBody {
     register.boot = tape.below(50) as u64;
     EntryBody::Register(register)
 }
+
+const POLICIES: [(&str, &str, &str); 5] = [
+    (PAUSE, "default", "w"),
+    (PAUSE, "default", ALL),
+    (PAUSE, "", "default"),
+    (LIMIT, "default", "w/default"),
+    (LIMIT, "default", "*/default"),
+];
 
 fn act(tape: &mut Tape<'_>, rig: &mut Rig, seen: &mut Seen, program: &Program) {
     match tape.below(16) {
@@ -275,6 +284,14 @@ fn act(tape: &mut Tape<'_>, rig: &mut Rig, seen: &mut Seen, program: &Program) {
             let outbox_acked = Seq(tape.below(60) as u64);
             let proposal = Proposal { outbox_acked: outbox_acked.min(rig.seen), ..rig.proposal(vec![]) };
             rig.entry(EntryBody::Propose(proposal));
+        }
+        14 if tape.one_in(2) => {
+            let (kind, namespace, name) = POLICIES[tape.below(POLICIES.len())];
+            rig.policy(kind, namespace, name, [None, Some(1), Some(2)][tape.below(3)]);
+            // Timers are overdue in the next entry.
+            rig.now += 100;
+            let commands = command(tape, rig, seen).into_iter().collect();
+            rig.commands(commands);
         }
         14 => rig.grant(tape.below(3) as u64),
         _ => foreign(tape, rig, seen),
@@ -327,6 +344,9 @@ fn finish(tape: &mut Tape<'_>, rig: &mut Rig, seen: &mut Seen, program: &Program
     for worker in rig.state.workers.all.clone() {
         rig.entry(EntryBody::Drain { worker: worker.id, draining: false });
     }
+    for (kind, namespace, name) in rig.state.catalogue.settings.0.clone().into_keys().filter(|it| *it.0 == *PAUSE) {
+        rig.policy(&kind, &namespace, &name, None);
+    }
     rig.register("good", 4, 0);
     for _ in 0..3_000 {
         seen.look(rig);
@@ -346,7 +366,7 @@ fn finish(tape: &mut Tape<'_>, rig: &mut Rig, seen: &mut Seen, program: &Program
             });
         }
         let open = rig.state.shards[0].executions.iter(&rig.state.catalogue.versions);
-        for (execution, _) in open.filter(|(_, open)| open.suspension().is_some()) {
+        for (execution, _) in open.filter(|(_, open)| open.suspension().is_some_and(|it| !it.by_pause)) {
             commands.push(Command::Suspend {
                 execution,
                 resume: true,

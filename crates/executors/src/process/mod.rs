@@ -9,6 +9,7 @@
 //! whatever memory the worker uses.
 
 mod argument;
+mod cpu;
 mod output;
 mod supervisor;
 mod user;
@@ -27,7 +28,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, Command};
 use tokio_util::sync::CancellationToken;
 
-use crate::{Executor, Failure, Log, Task};
+use crate::{Executor, Failure, Task};
 use argument::Argument;
 use output::Output;
 use supervisor::Order;
@@ -144,7 +145,7 @@ impl Executor for Process {
             cpu_seconds: argument.cpu_seconds,
         };
         let mut child = self.start(&order).map_err(|error| io("the supervisor does not start", &error))?;
-        let ended = attend(&mut child, &order, argument.stdin.as_deref().unwrap_or_default(), &task.log, stop).await;
+        let ended = attend(&mut child, &order, argument.stdin.as_deref().unwrap_or_default(), task, stop).await;
         if let Some(scratch) = scratch {
             // A command may have left many files.
             let _ = tokio::task::spawn_blocking(move || drop(scratch)).await;
@@ -162,7 +163,7 @@ async fn attend(
     child: &mut Child,
     order: &Order,
     input: &[u8],
-    log: &Log,
+    task: &Task,
     stop: &CancellationToken,
 ) -> Result<(ExitStatus, Output), Failure> {
     let lost = |error: std::io::Error| Failure::retryable("process.start", format!("the supervisor is lost: {error}"));
@@ -172,7 +173,7 @@ async fn attend(
     };
     let mut output = Output::default();
     let outcome = {
-        let reading = output.read(stdout, stderr, log);
+        let reading = output.read(stdout, stderr, &task.log);
         tokio::pin!(reading);
         let sending = async {
             stdin.write_all(&order.to_bytes()).await?;
@@ -189,7 +190,7 @@ async fn attend(
                     Ok(()) => is_read = true,
                     Err(failure) => break Err(failure),
                 },
-                status = child.wait() => {
+                status = cpu::wait(child, task.cpu_ms.as_deref()) => {
                     if !is_read && let Ok(Err(failure)) = tokio::time::timeout(LINGER, &mut reading).await {
                         break Err(failure);
                     }

@@ -237,6 +237,7 @@ mod tests {
             tracestate: None,
             handed_over: None,
             log: Default::default(),
+            cpu_ms: None,
         };
         let stop = CancellationToken::new();
         let mut attempt = registry.get("say").expect("the executor").run(&task, &stop);

@@ -47,6 +47,7 @@ fn task(kind: &str, with: &Value) -> Task {
         traceparent: None,
         tracestate: None,
         log: Default::default(),
+        cpu_ms: None,
         handed_over: None,
     }
 }

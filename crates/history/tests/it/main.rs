@@ -1,6 +1,9 @@
 //! Tests from the event topic to query results, and of building the history again.
 #![allow(clippy::unwrap_used)]
 
+mod large;
+mod postgres;
+
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::Path;
@@ -86,7 +89,7 @@ async fn events_become_rows_once_and_can_be_read_again_from_the_beginning() {
             history.clear().await.unwrap();
         }
         let stop = CancellationToken::new();
-        let ingester = Ingester::start(history.clone(), bus.clone(), cluster(), stop.clone());
+        let ingester = Ingester::start(history.clone(), bus.clone(), cluster(), None, stop.clone());
         caught_up(&ingester, 0).await;
         let one = history.execution("default", &[1; 16]).await.unwrap().unwrap();
         assert_eq!((one.state.as_str(), one.workflow.as_str(), one.events), ("COMPLETED", "order", 2));
@@ -124,6 +127,7 @@ async fn each_migration_file_is_applied() {
     let applied: Vec<_> = applied.iter().map(|(version, name)| format!("{version:04}_{name}.sql")).collect();
     let files = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("migrations")).unwrap();
     let mut files: Vec<_> = files.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
+    files.retain(|name| name != "postgres");
     files.sort();
     assert_eq!(applied, files);
 }
@@ -176,7 +180,7 @@ async fn shards_that_share_a_partition_are_numbered_apart() {
     let open = async || {
         let history = History::open(&dir.path().join("history.db"), cluster()).await.unwrap();
         let stop = CancellationToken::new();
-        (history.clone(), Ingester::start(history, bus.clone(), cluster(), stop.clone()), stop)
+        (history.clone(), Ingester::start(history, bus.clone(), cluster(), None, stop.clone()), stop)
     };
     let (_, ingester, stop) = open().await;
     caught_up(&ingester, 5).await;
@@ -211,7 +215,7 @@ async fn executions_are_found_by_the_beginning_of_their_ids() {
     }
     let dir = tempfile::tempdir().unwrap();
     let history = History::open(&dir.path().join("history.db"), cluster()).await.unwrap();
-    let ingester = Ingester::start(history.clone(), bus.clone(), cluster(), CancellationToken::new());
+    let ingester = Ingester::start(history.clone(), bus.clone(), cluster(), None, CancellationToken::new());
     caught_up(&ingester, 0).await;
     let ids = Some([3; 16]..=[8; 16]);
     let all = Filter { namespace: "default".into(), ids, limit: 3, ..Filter::default() };
@@ -231,7 +235,7 @@ async fn a_suspension_is_listed_until_the_execution_goes_on_or_ends() {
     bus.ensure_topics(&Layout { shards: 1, events: 1, inboxes: 1, apis: 1 }.topics()).await.unwrap();
     let dir = tempfile::tempdir().unwrap();
     let history = History::open(&dir.path().join("history.db"), cluster()).await.unwrap();
-    let ingester = Ingester::start(history.clone(), bus.clone(), cluster(), CancellationToken::new());
+    let ingester = Ingester::start(history.clone(), bus.clone(), cluster(), None, CancellationToken::new());
     let suspended = || Kind::Suspended("maintenance".into());
     let steps: [(Vec<Kind>, &str); 7] = [
         (vec![accepted("order"), suspended()], "SUSPENDED"),

@@ -2,6 +2,7 @@
 
 mod fields;
 mod handlers;
+mod history;
 mod limiters;
 mod node;
 mod starts;
@@ -77,6 +78,9 @@ impl<'r> Reader<'r> {
             fields.take("timeout").map_or_else(Timeouts::default, |tree| self.timeouts(tree, TimeoutForm::Total));
         if let Some(tree) = fields.take("requires") {
             self.requires(tree);
+        }
+        if let Some(tree) = fields.take("history") {
+            self.history(tree);
         }
         if let Some(tree) = fields.take("compensate") {
             self.misplaced(tree.at, "'compensate' belongs to a node: nothing undoes a whole execution");

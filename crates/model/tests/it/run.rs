@@ -188,7 +188,7 @@ impl Run<'_> {
                 node: "".into(),
             }),
         };
-        Command::Result(TaskResult { lease: assignment.lease, outcome })
+        Command::Result(TaskResult { cpu_ms: 0, lease: assignment.lease, outcome })
     }
 }
 

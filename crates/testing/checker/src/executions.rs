@@ -151,7 +151,7 @@ impl Execution {
             }
             Kind::CancelRequested(_) => self.cancelled = true,
             Kind::ScopeEntered(it) => self.begins(id, it.scope, kind, findings),
-            Kind::VarSet(_) | Kind::Suspended(_) | Kind::Resumed(_) => {}
+            Kind::VarSet(_) | Kind::Suspended(_) | Kind::Resumed(_) | Kind::CpuUsed(_) => {}
         }
     }
 

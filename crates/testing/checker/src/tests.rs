@@ -77,8 +77,12 @@ fn place(topic: Topic) -> Place {
 
 fn history(messages: &[v1::OutboxMessage]) -> History {
     let submit = v1::Submit { execution: ID.0.to_vec().into(), namespace: "default".into(), ..Default::default() };
-    let result =
-        v1::TaskResult { lease: lease(), outcome: inline("1").map(v1::task_result::Outcome::Completed), trace: None };
+    let result = v1::TaskResult {
+        cpu_ms: 0,
+        lease: lease(),
+        outcome: inline("1").map(v1::task_result::Outcome::Completed),
+        trace: None,
+    };
     let handed = commands(vec![v1::command::Kind::Submit(submit), v1::command::Kind::Result(result)]);
     let submission = Submission { id: ID, key: None, content: "w 1".into(), expected: json!(1) };
     let operation = Operation {

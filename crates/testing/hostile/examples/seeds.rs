@@ -145,6 +145,7 @@ fn messages() {
     ]);
     let second = commands(vec![
         v1::command::Kind::Result(v1::TaskResult {
+            cpu_ms: 0,
             lease: Some(lease.clone()),
             trace: None,
             outcome: Some(v1::task_result::Outcome::Completed(inline("1"))),
@@ -172,6 +173,7 @@ fn messages() {
     let program = Some(nova_wire::program_to_wire(&order.program));
     let kinds = [
         entry_body::Kind::PutWorkflow(v1::PutWorkflow {
+            base: None,
             namespace: "default".into(),
             name: order.name.clone(),
             hash: Bytes::copy_from_slice(&order.hash),

@@ -97,6 +97,7 @@ impl Way {
         let compiled = compiled.unwrap_or_else(|problems| panic!("{problems}"));
         let hash = Bytes::copy_from_slice(&compiled.hash);
         let put = v1::PutWorkflow {
+            base: None,
             namespace: NAMESPACE.into(),
             name: workflow.name.clone(),
             hash: hash.clone(),

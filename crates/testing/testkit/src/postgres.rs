@@ -18,6 +18,7 @@ const VERSIONS: &str = "/usr/lib/postgresql";
 /// A PostgreSQL server, which ends when this is dropped. Its data is not synced.
 pub struct Postgres {
     server: Child,
+    command: Command,
     port: u16,
     _folder: TempDir,
 }
@@ -56,10 +57,29 @@ impl Postgres {
             return Err(spawn("initdb", io::ErrorKind::Other.into()));
         }
         let port = free_port()?;
-        let mut server = command("postgres");
-        server.args(["-D", "data", "-h", "127.0.0.1", "-k", "", "-F", "-p", &port.to_string()]);
-        let server = server.spawn().map_err(|error| spawn("postgres", error))?;
-        Ok(Self { server, port, _folder: folder })
+        let mut command = command("postgres");
+        command.args(["-D", "data", "-h", "127.0.0.1", "-k", "", "-F", "-p", &port.to_string()]);
+        let server = command.spawn().map_err(|error| spawn("postgres", error))?;
+        Ok(Self { server, command, port, _folder: folder })
+    }
+
+    /// Ends the server as a crash would.
+    pub fn stop(&mut self) {
+        if matches!(self.server.try_wait(), Ok(None)) {
+            // Killed, the server would leave its other processes running.
+            let _ = kill_process(Pid::from_child(&self.server), Signal::QUIT);
+            let _ = self.server.wait();
+        }
+    }
+
+    /// Starts the server again.
+    ///
+    /// # Errors
+    /// If it cannot be started.
+    pub fn restart(&mut self) -> Result<()> {
+        self.stop();
+        self.server = self.command.spawn().map_err(|source| Error::Spawn { name: "postgres".into(), source })?;
+        Ok(())
     }
 
     /// The address of its database.
@@ -79,8 +99,6 @@ fn postgres_user() -> Option<(u32, u32)> {
 
 impl Drop for Postgres {
     fn drop(&mut self) {
-        // Killed, the server would leave its other processes running.
-        let _ = kill_process(Pid::from_child(&self.server), Signal::QUIT);
-        let _ = self.server.wait();
+        self.stop();
     }
 }

@@ -292,6 +292,9 @@ pub struct TaskResult {
     /// trace context of the attempt, if it is traced; the engine ignores it
     #[prost(message, optional, tag = "4")]
     pub trace: ::core::option::Option<TraceContext>,
+    /// of the processes of the attempt
+    #[prost(uint32, tag = "5")]
+    pub cpu_ms: u32,
     #[prost(oneof = "task_result::Outcome", tags = "2, 3")]
     pub outcome: ::core::option::Option<task_result::Outcome>,
 }
@@ -477,6 +480,8 @@ pub mod rejection {
         /// sets `what`
         Invalid = 11,
         SignalsFull = 12,
+        /// sets `last` to the end of the period, in milliseconds
+        QuotaUsage = 13,
     }
     impl Kind {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -498,6 +503,7 @@ pub mod rejection {
                 Self::NotOpen => "KIND_NOT_OPEN",
                 Self::Invalid => "KIND_INVALID",
                 Self::SignalsFull => "KIND_SIGNALS_FULL",
+                Self::QuotaUsage => "KIND_QUOTA_USAGE",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -516,6 +522,7 @@ pub mod rejection {
                 "KIND_NOT_OPEN" => Some(Self::NotOpen),
                 "KIND_INVALID" => Some(Self::Invalid),
                 "KIND_SIGNALS_FULL" => Some(Self::SignalsFull),
+                "KIND_QUOTA_USAGE" => Some(Self::QuotaUsage),
                 _ => None,
             }
         }
@@ -584,7 +591,7 @@ pub struct ExecutionEvent {
     pub by: ::prost::alloc::string::String,
     #[prost(
         oneof = "execution_event::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 18"
     )]
     pub kind: ::core::option::Option<execution_event::Kind>,
 }
@@ -673,6 +680,13 @@ pub mod execution_event {
         #[prost(message, optional, tag = "3")]
         pub value: ::core::option::Option<super::Payload>,
     }
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct CpuUsed {
+        #[prost(message, optional, tag = "1")]
+        pub node: ::core::option::Option<super::NodeRef>,
+        #[prost(uint32, tag = "2")]
+        pub ms: u32,
+    }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Called {
         #[prost(message, optional, tag = "1")]
@@ -718,6 +732,8 @@ pub mod execution_event {
         Suspended(::prost::alloc::string::String),
         #[prost(bool, tag = "16")]
         Resumed(bool),
+        #[prost(message, tag = "18")]
+        CpuUsed(CpuUsed),
     }
 }
 /// A record that could not be processed, with its origin.
@@ -1987,6 +2003,9 @@ pub struct PutWorkflow {
     pub program: ::core::option::Option<Program>,
     #[prost(bytes = "bytes", tag = "5")]
     pub document: ::prost::bytes::Bytes,
+    /// only in requests: refused unless this is the newest version; 0 if there must be none
+    #[prost(uint32, optional, tag = "6")]
+    pub base: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Trigger {
@@ -2672,6 +2691,21 @@ pub struct ListWorkersResponse {
     pub workers: ::prost::alloc::vec::Vec<WorkerView>,
     #[prost(message, repeated, tag = "2")]
     pub queued: ::prost::alloc::vec::Vec<QueuedTasks>,
+    #[prost(message, repeated, tag = "3")]
+    pub shares: ::prost::alloc::vec::Vec<PoolShare>,
+}
+/// The use of a pool by a namespace.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PoolShare {
+    #[prost(string, tag = "1")]
+    pub pool: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub slots: u32,
+    /// grows whenever the namespace gets a slot
+    #[prost(uint64, tag = "4")]
+    pub served: u64,
 }
 /// Tasks of the same pool and kind that wait for a worker.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2682,6 +2716,12 @@ pub struct QueuedTasks {
     pub kind: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
     pub tasks: u64,
+    /// those that a limit of slots holds back
+    #[prost(uint64, tag = "4")]
+    pub limited: u64,
+    /// age of the oldest of the others
+    #[prost(uint64, tag = "5")]
+    pub oldest_ms: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WorkerView {
@@ -2798,6 +2838,8 @@ pub struct GetExecutionRequest {
     /// of which an execution may have thousands, with their outputs
     #[prost(bool, tag = "2")]
     pub without_nodes: bool,
+    #[prost(bool, tag = "3")]
+    pub with_waits: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetExecutionResponse {
@@ -2807,6 +2849,124 @@ pub struct GetExecutionResponse {
     /// Position of the shard at this read. A client that waits for the history can compare it.
     #[prost(message, optional, tag = "2")]
     pub position: ::core::option::Option<ShardPosition>,
+    #[prost(message, optional, tag = "3")]
+    pub waits: ::core::option::Option<Waits>,
+}
+/// What an execution and its open nodes wait for.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Waits {
+    #[prost(message, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<Wait>,
+    /// for so long
+    #[prost(uint64, optional, tag = "2")]
+    pub suspended_ms: ::core::option::Option<u64>,
+    /// the one that concerns the execution
+    #[prost(message, optional, tag = "3")]
+    pub pause: ::core::option::Option<Setting>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Wait {
+    #[prost(uint32, tag = "1")]
+    pub scope: u32,
+    #[prost(uint32, tag = "2")]
+    pub node: u32,
+    #[prost(enumeration = "wait::Kind", tag = "3")]
+    pub kind: i32,
+    #[prost(string, tag = "4")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub count: u64,
+    #[prost(uint64, tag = "6")]
+    pub total: u64,
+    /// number of others before it in its line; only for the first nodes of an execution
+    #[prost(uint64, optional, tag = "7")]
+    pub ahead: ::core::option::Option<u64>,
+    /// of the timer of its state
+    #[prost(uint64, optional, tag = "8")]
+    pub due_in_ms: ::core::option::Option<u64>,
+    /// of its total timeout
+    #[prost(uint64, optional, tag = "9")]
+    pub timeout_in_ms: ::core::option::Option<u64>,
+}
+/// Nested message and enum types in `Wait`.
+pub mod wait {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Kind {
+        /// the state of the node says it
+        Unspecified = 0,
+        /// `name`: the workflow or `*`; `count` of `total` slots are in use
+        SlotLimit = 1,
+        /// `name`: the key; `count` permits are held, and `total` nodes wait
+        Permit = 2,
+        /// `name`: the key
+        Rate = 3,
+        /// `name`: the key; after `count` failures
+        Circuit = 4,
+        /// `name`: the key, if there is one
+        Signal = 5,
+        /// `name`: the called execution
+        Call = 6,
+        Condition = 7,
+        /// `count` of `total` have ended
+        Items = 8,
+        /// `count` have ended
+        Rounds = 9,
+        /// `count` other nodes of its scope run
+        Parallel = 10,
+        /// `count` of the `total` items that have arrived have ended
+        Arrivals = 11,
+    }
+    impl Kind {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unspecified => "KIND_UNSPECIFIED",
+                Self::SlotLimit => "KIND_SLOT_LIMIT",
+                Self::Permit => "KIND_PERMIT",
+                Self::Rate => "KIND_RATE",
+                Self::Circuit => "KIND_CIRCUIT",
+                Self::Signal => "KIND_SIGNAL",
+                Self::Call => "KIND_CALL",
+                Self::Condition => "KIND_CONDITION",
+                Self::Items => "KIND_ITEMS",
+                Self::Rounds => "KIND_ROUNDS",
+                Self::Parallel => "KIND_PARALLEL",
+                Self::Arrivals => "KIND_ARRIVALS",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "KIND_UNSPECIFIED" => Some(Self::Unspecified),
+                "KIND_SLOT_LIMIT" => Some(Self::SlotLimit),
+                "KIND_PERMIT" => Some(Self::Permit),
+                "KIND_RATE" => Some(Self::Rate),
+                "KIND_CIRCUIT" => Some(Self::Circuit),
+                "KIND_SIGNAL" => Some(Self::Signal),
+                "KIND_CALL" => Some(Self::Call),
+                "KIND_CONDITION" => Some(Self::Condition),
+                "KIND_ITEMS" => Some(Self::Items),
+                "KIND_ROUNDS" => Some(Self::Rounds),
+                "KIND_PARALLEL" => Some(Self::Parallel),
+                "KIND_ARRIVALS" => Some(Self::Arrivals),
+                _ => None,
+            }
+        }
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetApprovalsRequest {
@@ -5914,6 +6074,9 @@ pub mod snapshot {
         pub at: ::core::option::Option<At>,
         #[prost(uint64, tag = "5")]
         pub since_ms: u64,
+        /// by a limit of slots
+        #[prost(bool, tag = "6")]
+        pub held: bool,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Timer {
@@ -5950,7 +6113,7 @@ pub mod snapshot {
         /// the node is unused if the kind concerns a scope
         #[prost(message, optional, tag = "1")]
         pub at: ::core::option::Option<At>,
-        #[prost(oneof = "work::Kind", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
+        #[prost(oneof = "work::Kind", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
         pub kind: ::core::option::Option<work::Kind>,
     }
     /// Nested message and enum types in `Work`.
@@ -5977,6 +6140,11 @@ pub mod snapshot {
             /// the whole execution, or resume it
             #[prost(bool, tag = "9")]
             Suspend(bool),
+            #[prost(message, tag = "10")]
+            Pause(super::super::Nothing),
+            /// from this execution
+            #[prost(message, tag = "11")]
+            Sweep(super::super::Nothing),
         }
     }
     /// Counts, with which a truncated stream is detected.

@@ -139,8 +139,12 @@ impl Reader {
             let execution =
                 self.state.shard(at.execution.shard()).and_then(|shard| shard.executions.live(at.execution));
             let execution = execution.ok_or_else(|| bad("queued.at", "is not an execution that can be queued"))?;
-            let namespace = Arc::clone(&execution.workflow.namespace);
-            self.state.queue.insert((&it.pool, &it.kind), &namespace, key, queued);
+            let workflow = Arc::clone(&execution.workflow);
+            if it.held {
+                self.state.queue.hold((&it.pool, &it.kind), &workflow, key, queued);
+            } else {
+                self.state.queue.insert((&it.pool, &it.kind), &workflow.namespace, key, queued);
+            }
         }
         for it in chunk.timers {
             let id = timer_id(it.id.as_ref().ok_or_else(|| missing("timer.id"))?);
@@ -402,6 +406,8 @@ fn work(it: &wire::Work) -> Result<Work, WireError> {
         Kind::Loop(_) => Work::Loop(at),
         Kind::Settle(_) => Work::Settle(at.execution, at.scope),
         Kind::Stop(from) => Work::Stop(at.execution, at.scope, *from),
+        Kind::Pause(_) => Work::Pause(at.execution),
+        Kind::Sweep(_) => Work::Sweep(at.execution),
         Kind::Suspend(suspend) => Work::Suspend(at.execution, !suspend),
     })
 }

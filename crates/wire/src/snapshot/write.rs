@@ -156,7 +156,8 @@ fn pieces(state: &State) -> impl Iterator<Item = Piece> + '_ {
     });
     let settings = state.catalogue.settings.0.iter().map(|(name, value)| Piece::Setting(setting_to_wire(name, value)));
     let shards = state.shards.iter().flat_map(|shard| shard_pieces(shard));
-    let queue = state.queue.iter().map(|(class, _, key, it)| Piece::Queued(queued(class, key, it)));
+    let queue =
+        state.queue.iter().map(|(class, _, key, it)| Piece::Queued(queued(class, key, it, state.queue.is_held(key))));
     let mut ids = Ids::default();
     let timers = state
         .timers
@@ -327,8 +328,9 @@ fn offer(token: Token, it: &OfferRecord) -> wire::Offer {
     }
 }
 
-fn queued(class: &Class, key: QueueKey, it: &Queued) -> wire::Queued {
+fn queued(class: &Class, key: QueueKey, it: &Queued, held: bool) -> wire::Queued {
     wire::Queued {
+        held,
         pool: class.0.to_string(),
         kind: class.1.to_string(),
         key: Some(queue_key(key)),
@@ -390,6 +392,8 @@ fn work(work: Work) -> wire::Work {
         Work::Ended(it, edge) => (node(it), Kind::Ended(edge)),
         Work::Settle(execution, id) => (scope(execution, id), Kind::Settle(nothing)),
         Work::Stop(execution, id, from) => (scope(execution, id), Kind::Stop(from)),
+        Work::Pause(execution) => (scope(execution, ScopeId(0)), Kind::Pause(nothing)),
+        Work::Sweep(from) => (scope(from, ScopeId(0)), Kind::Sweep(nothing)),
         Work::Suspend(execution, resume) => (scope(execution, ScopeId(0)), Kind::Suspend(!resume)),
     };
     wire::Work { at: Some(place), kind: Some(kind) }

@@ -9,6 +9,7 @@ fn generated_code_is_fresh() {
     let proto = root.join("../../proto");
     let files = ["v1/payload", "v1/bus", "v1/program", "v1/log", "v1/coordinator", "v1/snapshot", "raft/v1/raft"]
         .map(|name| format!("nova/{name}.proto"));
+    let files = files.into_iter().chain(["externalscaler/scaler.proto".into()]);
     let descriptors = protox::compile(files, [&proto]).expect("proto/ compiles");
     let folder = tempfile::tempdir().expect("a temporary folder");
     tonic_prost_build::configure()
@@ -28,7 +29,7 @@ fn generated_code_is_fresh() {
         .out_dir(folder.path())
         .compile_fds(descriptors)
         .expect("code can be generated");
-    for name in ["nova.v1.rs", "nova.raft.v1.rs"] {
+    for name in ["nova.v1.rs", "nova.raft.v1.rs", "externalscaler.rs"] {
         let fresh = fs::read_to_string(folder.path().join(name)).expect("one file per package");
         let committed = root.join("src/gen").join(name);
         if std::env::var_os("NOVA_REGENERATE").is_some() {

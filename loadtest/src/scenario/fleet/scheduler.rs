@@ -225,6 +225,7 @@ async fn put(coordinators: &Coordinators, workflow: &Workflow) -> Result<Bytes, 
     let compiled = nova_model::compile(&document).map_err(|error| wrong(format!("{error:?}")))?;
     let hash = Bytes::from(vec![7; 32]);
     let stored = v1::PutWorkflow {
+        base: None,
         namespace: NAMESPACE.into(),
         name: workflow.name.clone(),
         hash: hash.clone(),

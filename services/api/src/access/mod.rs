@@ -36,6 +36,11 @@ impl Caller {
         self.0.name.clone()
     }
 
+    /// For a namespace that the body names, which the check of the route has not seen.
+    pub(crate) fn needs(&self, permission: Permission, namespace: &str) -> Result<(), Box<Problem>> {
+        if self.0.may(permission, namespace) { Ok(()) } else { Err(forbidden(&self.0, permission, namespace).into()) }
+    }
+
     /// What started an execution, if this request did.
     pub(crate) fn started_by(&self) -> String {
         if self.0.name.is_empty() { "api".into() } else { self.0.name.clone() }

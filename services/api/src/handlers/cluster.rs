@@ -92,18 +92,11 @@ fn worker(view: v1::WorkerView) -> WorkerBody {
     }
 }
 
-async fn all_workers(app: &App) -> Result<Vec<v1::WorkerView>, Problem> {
-    let asking = app
-        .coordinators
-        .call(PATIENCE, Repeat::Read, |mut member| async move { member.list_workers(v1::ListWorkersRequest {}).await });
-    Ok(asking.await?.workers)
-}
-
 /// All workers, with their slots and current attempts.
 #[utoipa::path(get, path = "/api/v1/workers", tag = "workers",
     responses((status = 200, body = WorkerList), (status = 503, body = Problem)))]
 pub(crate) async fn workers(State(app): State<App>) -> Result<Json<WorkerList>, Problem> {
-    Ok(Json(WorkerList { workers: all_workers(&app).await?.into_iter().map(worker).collect() }))
+    Ok(Json(WorkerList { workers: app.coordinators.workers().await?.workers.into_iter().map(worker).collect() }))
 }
 
 /// Drain a worker: it finishes its current attempts and gets no new ones.
@@ -112,7 +105,7 @@ pub(crate) async fn workers(State(app): State<App>) -> Result<Json<WorkerList>, 
     responses((status = 202), (status = 404, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn drain(State(app): State<App>, Path(name): Path<String>, body: Bytes) -> Result<Response, Problem> {
     let body: DrainBody = if body.is_empty() { DrainBody::default() } else { super::body::read(&body)? };
-    let found = all_workers(&app).await?.into_iter().find(|worker| worker.name == name);
+    let found = app.coordinators.workers().await?.workers.into_iter().find(|worker| worker.name == name);
     let found = found.ok_or_else(|| Problem::not_found(&format!("worker {name}")))?;
     let drain = v1::Drain { worker: found.worker, draining: body.draining };
     let asking =

@@ -134,13 +134,14 @@ pub struct CancelBody {
     pub reason: String,
 }
 
-pub(super) fn age_ms(app: &Shared) -> u64 {
+pub(crate) fn age_ms(app: &Shared) -> u64 {
     app.ingester.age().as_millis() as u64
 }
 
 async fn live(app: &Shared, id: ExecutionId, nodes: Nodes) -> Result<v1::GetExecutionResponse, Problem> {
     let without_nodes = nodes == Nodes::Without;
-    let request = v1::GetExecutionRequest { execution: nova_wire::execution_bytes(id), without_nodes };
+    let request =
+        v1::GetExecutionRequest { execution: nova_wire::execution_bytes(id), without_nodes, with_waits: false };
     let asking = app.coordinators.call(PATIENCE, Repeat::Read, |mut member| {
         let request = request.clone();
         async move { member.get_execution(request).await }
@@ -153,14 +154,6 @@ async fn live(app: &Shared, id: ExecutionId, nodes: Nodes) -> Result<v1::GetExec
 enum Nodes {
     With,
     Without,
-}
-
-/// All workers, as the leader knows them.
-pub(crate) async fn workers(app: &Shared) -> Result<Vec<v1::WorkerView>, Problem> {
-    let asking = app
-        .coordinators
-        .call(PATIENCE, Repeat::Read, |mut member| async move { member.list_workers(v1::ListWorkersRequest {}).await });
-    Ok(asking.await?.workers)
 }
 
 /// A known execution: open (from the leader) or ended (from the history).
@@ -181,7 +174,8 @@ pub(crate) async fn find(app: &Shared, namespace: &str, id: ExecutionId) -> Resu
         let row = app.history.execution(namespace, &bytes).await;
         row.map(|row| row.filter(|row| row.ended_at_ms.is_some()))
     };
-    if let Some(row) = ended_row().await? {
+    // Open executions can be read and controlled while the history is down.
+    if let Ok(Some(row)) = ended_row().await {
         return Ok(Known::Ended(Box::new(row)));
     }
     let mut answer = live(app, id, Nodes::Without).await?;
@@ -289,18 +283,18 @@ pub(crate) async fn ended(
 const EVENTS_AT_ONCE: u32 = 2_000;
 
 /// Reads all events of an execution, some at a time.
-pub(super) struct Entries<'a> {
+pub(crate) struct Entries<'a> {
     app: &'a Shared,
     id: &'a [u8],
     after: u64,
 }
 
 impl<'a> Entries<'a> {
-    pub(super) fn new(app: &'a Shared, id: &'a [u8]) -> Self {
+    pub(crate) fn new(app: &'a Shared, id: &'a [u8]) -> Self {
         Self { app, id, after: 0 }
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<Vec<EventRow>>, Problem> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<EventRow>>, Problem> {
         let mut events = self.app.history.events(self.id, self.after, EVENTS_AT_ONCE).await?.rows;
         // A page may begin with an entry of the previous one.
         events.retain(|entry| entry.happened.first_number > self.after);
@@ -327,7 +321,8 @@ pub(crate) async fn get(
             payloads::fill(&app, &mut *open).await;
             let version = app.workflows.of_execution(&namespace, &open.workflow, open.version).await?;
             // If the workers cannot be read, the response only lacks the reasons why nodes wait.
-            let workers = if view::is_queued(&open) { workers(&app).await.ok() } else { None };
+            let workers =
+                if view::is_queued(&open) { app.coordinators.workers().await.ok().map(|it| it.workers) } else { None };
             let program = &version.compiled.program;
             let mut calls = view::Calls::default();
             if view::has_calls(program) {

@@ -123,7 +123,8 @@ impl Selection {
             return Err("startedAfter: must be earlier than startedBefore".into());
         }
         let states = body.state.map_or_else(|| states.iter().map(|&it| it.to_owned()).collect(), |state| vec![state]);
-        let found = Filter { namespace, ids, states, workflow: body.workflow, ..Filter::default() };
+        let labels = body.labels.iter().take(4).map(|(name, value)| format!("{name}={value}")).collect();
+        let found = Filter { namespace, labels, ids, states, workflow: body.workflow, ..Filter::default() };
         Ok(Self { found, labels: body.labels, input: body.input, error: body.error, from_ms, until_ms })
     }
 
@@ -196,21 +197,17 @@ impl Selection {
             }
         };
         let Ok(input) = serde_json::from_slice::<Value>(&json) else { return false };
-        self.input.iter().all(|(path, wanted)| {
-            let found = path.split('.').try_fold(&input, |value, field| match value {
-                Value::Array(items) => field.parse::<usize>().ok().and_then(|index| items.get(index)),
-                _ => value.get(field),
-            });
-            match found {
-                Some(Value::String(text)) => text == wanted,
-                Some(other) => {
-                    let text = other.to_string();
-                    text == *wanted
-                }
-                None => false,
-            }
-        })
+        self.input.iter().all(|(path, wanted)| field(&input, path).as_ref() == Some(wanted))
     }
+}
+
+/// The value at a path such as `customer.id`, as text.
+pub(crate) fn field(input: &Value, path: &str) -> Option<String> {
+    let found = path.split('.').try_fold(input, |value, field| match value {
+        Value::Array(items) => field.parse::<usize>().ok().and_then(|index| items.get(index)),
+        _ => value.get(field),
+    })?;
+    Some(found.as_str().map_or_else(|| found.to_string(), str::to_owned))
 }
 
 /// Code of the error with which an execution ended.
@@ -225,7 +222,7 @@ pub(super) fn error_code(row: &ExecutionRow) -> Option<String> {
     }
 }
 
-fn moment(field: &str, text: Option<&str>) -> Result<Option<u64>, String> {
+pub(crate) fn moment(field: &str, text: Option<&str>) -> Result<Option<u64>, String> {
     let Some(text) = text else { return Ok(None) };
     let wrong = |_| format!("{field}: '{text}' is not a time such as 2026-12-20T14:00:00Z (RFC 3339)");
     let at: Timestamp = text.parse().map_err(wrong)?;

@@ -113,6 +113,10 @@ pub(super) async fn change(app: &Shared, id: ExecutionId, to: Change, by: String
     let command = v1::Suspend { execution: nova_wire::execution_bytes(id), resume, reason, by, reply_to };
     app.submitter.deliver(id.shard().0, v1::command::Kind::Suspend(command), PATIENCE).await?;
     match expected.next(PATIENCE).await {
+        Some(Answer::Suspended(it)) if resume && !it.resumed => {
+            let title = "the execution continues when the pause of its workflow, namespace or pool ends";
+            Err(Problem::new(StatusCode::CONFLICT, "execution.paused", title).execution(id.to_string()))
+        }
         Some(Answer::Suspended(_)) => Ok(()),
         Some(Answer::Cancelling(_)) => Err(ended(id, "the execution is being cancelled")),
         Some(Answer::Rejected(rejected)) => Err(Problem::rejected(&id.to_string(), &rejected.why.unwrap_or_default())),

@@ -7,6 +7,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use nova_access::Permission;
 use nova_client::Repeat;
 use nova_engine::deleted;
 use nova_model::{Compiled, Document, Format, KindsByPool, Problems};
@@ -14,7 +15,7 @@ use nova_wire::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::executions::workers;
+use crate::access::Caller;
 use crate::problem::{Place, Problem};
 use crate::state::{App, Namespace, PATIENCE, Shared};
 use crate::view::{hex, moment};
@@ -110,7 +111,9 @@ async fn compile(headers: &HeaderMap, body: Bytes) -> Result<Result<(Document, C
 /// Warnings for a document, including those about tasks that no connected worker offers.
 async fn warnings(app: &Shared, document: &Document, compiled: &Compiled) -> Vec<Place> {
     let mut found = compiled.warnings.clone();
-    if let Ok(Ok(workers)) = tokio::time::timeout(WORKERS, workers(app)).await {
+    if let Ok(Ok(v1::ListWorkersResponse { workers, .. })) =
+        tokio::time::timeout(WORKERS, app.coordinators.workers()).await
+    {
         let mut offered = KindsByPool::new();
         for worker in workers.into_iter().filter(|worker| worker.session.is_some()) {
             offered.entry(worker.pool).or_default().extend(worker.kinds);
@@ -151,13 +154,16 @@ pub(crate) async fn validate(
         (status = 404, body = Problem), (status = 422, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn apply(
     State(app): State<App>,
+    caller: Caller,
     Namespace(namespace): Namespace,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
     let (source, compiled) = compile(&headers, body).await?.map_err(|problems| Problem::invalid_document(&problems))?;
     let namespace = compiled.namespace.clone().unwrap_or(namespace);
+    caller.needs(Permission::WorkflowsWrite, &namespace)?;
     let put = v1::PutWorkflow {
+        base: None,
         namespace: namespace.clone(),
         name: compiled.name.clone(),
         hash: compiled.hash.to_vec().into(),
@@ -211,6 +217,7 @@ pub(crate) async fn delete(
     }
     let marker = deleted::marker(&namespace, &name);
     let put = v1::PutWorkflow {
+        base: None,
         namespace: namespace.clone(),
         name: name.clone(),
         hash: marker.hash.to_vec().into(),

@@ -102,7 +102,11 @@ async fn delete_if_orphan(app: &Shared, key: &Key, machine: &Machine) -> Result<
     let Ok(id) = u128::from_str_radix(&machine.execution, 16) else { return Ok(()) };
     let asking = app.coordinators.call(TICK, Repeat::Read, |mut member| async move {
         member
-            .get_execution(v1::GetExecutionRequest { execution: id.to_be_bytes().to_vec().into(), without_nodes: true })
+            .get_execution(v1::GetExecutionRequest {
+                with_waits: false,
+                execution: id.to_be_bytes().to_vec().into(),
+                without_nodes: true,
+            })
             .await
     });
     let mut deleted = machine.clone();

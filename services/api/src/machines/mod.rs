@@ -71,8 +71,6 @@ fn problem<E: std::fmt::Display>(what: &str, error: RecordError<E>) -> Problem {
     match error {
         RecordError::Missing => Problem::not_found(what),
         RecordError::Refused(why) => conflict("machine.refused", why),
-        RecordError::Cluster(refusal) => Problem::refused(&refusal),
-        RecordError::Unavailable(error) => error.into(),
-        other => Problem::unavailable(other.to_string()),
+        other => other.into(),
     }
 }

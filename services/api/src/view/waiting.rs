@@ -5,9 +5,9 @@ use nova_wire::v1;
 /// Pool of tasks that do not name a pool.
 const DEFAULT_POOL: &str = "default";
 
-/// Returns the reason why no worker can take a queued task of this pool and kind at the moment, or `None` if a worker
-/// can. `losses` is the number of lost workers that ran this task together with other tasks.
-pub(crate) fn waiting_for(pool: &str, kind: &str, losses: u32, workers: &[v1::WorkerView]) -> Option<String> {
+/// Returns the reason why no worker can take a queued task of this pool and kind even with a free slot.
+/// `losses` is the number of lost workers that ran this task together with other tasks.
+pub(crate) fn obstacle(pool: &str, kind: &str, losses: u32, workers: &[v1::WorkerView]) -> Option<String> {
     let connected = || workers.iter().filter(|worker| worker.session.is_some());
     let offers = |worker: &&v1::WorkerView| worker.kinds.iter().any(|offered| offered == kind);
     let in_pool = || connected().filter(|worker| worker.pool == pool);
@@ -36,10 +36,18 @@ pub(crate) fn waiting_for(pool: &str, kind: &str, losses: u32, workers: &[v1::Wo
     if losses > 1 {
         return Some(format!("{losses} workers were lost with this task: it waits for a worker in quarantine"));
     }
-    let mut taking = taking().filter(|worker| !worker.quarantine).peekable();
-    if taking.peek().is_none() {
-        return Some(format!("all workers that offer the kind '{kind}' are in quarantine"));
+    taking()
+        .all(|worker| worker.quarantine)
+        .then(|| format!("all workers that offer the kind '{kind}' are in quarantine"))
+}
+
+/// The [`obstacle`], or that all slots are in use.
+pub(crate) fn waiting_for(pool: &str, kind: &str, losses: u32, workers: &[v1::WorkerView]) -> Option<String> {
+    if let Some(why) = obstacle(pool, kind, losses, workers) {
+        return Some(why);
     }
+    let taking = workers.iter().filter(|it| it.session.is_some() && !it.draining && !it.quarantine);
+    let taking = taking.filter(|it| it.pool == pool && it.kinds.iter().any(|offered| offered == kind));
     let (slots, used) = taking.fold((0_u64, 0_u64), |(slots, used), worker| {
         (slots + u64::from(worker.capacity), used + u64::from(worker.leases.min(worker.capacity)))
     });

@@ -13,7 +13,9 @@ use super::{code, page, rows, section};
 use crate::rig::{nova, root, text};
 
 /// Tables in the configs of services, each with the heading of its fields.
-const TABLES: [(&str, &str); 8] = [
+const TABLES: [(&str, &str); 10] = [
+    ("retention", "Retention"),
+    ("scaling", "Scaling"),
     ("bus", "Bus"),
     ("trace", "Traces"),
     ("tls", "TLS"),
@@ -66,6 +68,10 @@ fn every_setting_is_in_the_page_with_its_default() {
     check::<nova_api::Config>("Api", "API", "");
     check::<nova_trigger::Config>("Trigger", "TRIGGER", "");
     check::<nova_machines::Config>("Machines", "MACHINES", "");
+    #[cfg(feature = "kubernetes")]
+    check::<nova_operator::Config>("Operator", "OPERATOR", "");
+    check::<nova_api::RetentionSettings>("Retention", "API", "retention.");
+    check::<nova_api::ScalingSettings>("Scaling", "API", "scaling.");
     check::<BusSettings>("Bus", "<SERVICE>", "bus.");
     check::<TraceSettings>("Traces", "<SERVICE>", "trace.");
     check::<TlsSettings>("TLS", "<SERVICE>", "tls.");

@@ -124,6 +124,7 @@ impl World {
                 format!("scope {scope} {} = {}", self.var_name(id, *var), payload(value))
             }
             ExecutionEvent::Suspended { reason, .. } => format!("suspended: {reason}"),
+            ExecutionEvent::CpuUsed { ms, .. } => format!("used {ms} ms"),
             ExecutionEvent::Resumed { .. } => "resumed".into(),
             ExecutionEvent::CancelRequested { reason, .. } => format!("cancel requested: {reason}"),
             ExecutionEvent::Ended(it) => outcome(it),

@@ -296,7 +296,7 @@ impl World {
             "complete" => {
                 let lease = self.lease(words);
                 let outcome = TaskOutcome::Completed(json(words.maybe().unwrap_or("1")));
-                Command::Result(TaskResult { lease, outcome })
+                Command::Result(TaskResult { cpu_ms: 0, lease, outcome })
             }
             "fail" => {
                 let lease = self.lease(words);
@@ -308,7 +308,7 @@ impl World {
                         other => words.unknown(other),
                     }
                 }
-                Command::Result(TaskResult { lease, outcome: TaskOutcome::Failed(why) })
+                Command::Result(TaskResult { cpu_ms: 0, lease, outcome: TaskOutcome::Failed(why) })
             }
             "stopped" => Command::Stopped { lease: self.lease(words) },
             "declined" => Command::Declined { lease: self.lease(words), reason: "full".into() },

@@ -13,7 +13,7 @@ demo-vm: ## install missing tools, build, and move a virtual machine between two
 	@scripts/setup.sh build
 	@scripts/demo-vm.sh
 
-test: ## everything that CI runs: format, lints, all tests (also with real processes and Kafka), instruction counts, documentation
+test: ## everything that CI runs: format, lints, all tests (also with real processes, Kafka and a browser), instruction counts, documentation
 	@scripts/setup.sh test
 	@scripts/test.sh
 
@@ -30,7 +30,10 @@ build: ## build `nova` and the load generator in release mode
 	@scripts/setup.sh build
 	@scripts/build.sh
 
-package: build ## make a .deb and a tarball in target/package, with manual pages, completion and systemd units
+console: ## build the web console; needs Node.js
+	@scripts/console.sh build
+
+package: console build ## make a .deb and a tarball in target/package, with manual pages, completion and systemd units
 	@scripts/setup.sh package
 	@scripts/package.sh
 
@@ -100,6 +103,6 @@ deny: ## check licences, security advisories and sources of all dependencies
 
 clean: ## remove build output, caches and the data of the demo
 	cargo clean
-	rm -rf .cache data
+	rm -rf .cache data console/node_modules console/dist/site
 
-.PHONY: help demo demo-vm test check guard build package test-chart dashboards faults bench-peers scale simulate torture soak fuzz schemathesis model deny clean
+.PHONY: help demo demo-vm test check guard build console package test-chart dashboards faults bench-peers scale simulate torture soak fuzz schemathesis model deny clean

@@ -5,6 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 out=${CARGO_TARGET_DIR:-target}/release
 
+scripts/console.sh try
 cargo build --release --config 'profile.release.strip="none"' "$@" -p nova-cli -p nova-loadtest
 for program in nova nova-loadtest; do
   # Cargo's own copy keeps its symbols: the next build would miss them.

@@ -28,6 +28,8 @@ step "Python, dashboard and alerts"
   scripts/dashboard.py --check
   promtool test rules helm/tests/alerts.yaml
 )
+step "types and lints of the console"
+scripts/console.sh check
 step "protobuf files"
 buf=${NOVA_CACHE:-.cache}/buf/node_modules/.bin/buf
 "$buf" lint proto
@@ -48,6 +50,9 @@ if ! RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/rustc.sh cargo test --tests "${build[@
   awk '/^---- .* stdout ----$/ { on = 1 } /^(stack backtrace:|note: run with )/ { on = 0 } on' "$log" | cut -c1-2000 | tail -n 200
   exit 1
 fi
+step "console, in a browser"
+RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/rustc.sh cargo build "${build[@]}" --example shop
+scripts/console.sh test
 step "instruction counts"
 scripts/guard.sh
 step "done"

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""Prints the crates that are linked into `nova` as CycloneDX. A scan of Cargo.lock would also list those of tests."""
+"""Prints the crates and npm packages in `nova` as CycloneDX. A scan of the lock files would also list those of tests."""
 
+import gzip
 import json
+import re
 import subprocess
 import tomllib
 from pathlib import Path
@@ -24,6 +26,10 @@ def main() -> None:
         for it in locked
         if "checksum" in it and (licence := licences.get((it["name"], f"v{it['version']}"))) is not None
     ]
+    bundled = gzip.decompress(Path("console/dist/site/licenses.txt.gz").read_bytes()).decode()
+    for name, version, licence in re.findall(r"^## (\S+) - (\S+) \((.+)\)$", bundled, re.MULTILINE):
+        package = {"type": "library", "name": name, "version": version, "licenses": [{"expression": licence}]}
+        components.append(package | {"purl": f"pkg:npm/{name.replace('@', '%40')}@{version}"})
     own = {"type": "application", "name": "novaflow", "version": lines[0].split()[1][1:]}
     head = {"bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1, "metadata": {"component": own}}
     print(json.dumps(head | {"components": components}, indent=1))

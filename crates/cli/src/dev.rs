@@ -77,6 +77,7 @@ pub async fn run(dev: Dev) -> Result<(), Failed> {
     }
     if std::io::stderr().is_terminal() || !dev.announce {
         eprintln!("NovaFlow is ready after {took} ms.\n");
+        eprintln!("  console      {url}");
         eprintln!("  api          {url}/api/v1   (OpenAPI: {url}/api/v1/openapi.json)");
         eprintln!("  metrics      {url}/metrics");
         eprintln!("  coordinator  {coordinator}");

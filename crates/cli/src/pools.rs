@@ -37,7 +37,7 @@ async fn set(rest: &Rest, path: &str, body: Option<Value>) -> Result<(), Failed>
     rest.send(request).await.map(drop)
 }
 
-/// Pauses or resumes a `pool`, `namespace` or `workflow`.
+/// Pauses or resumes a `pool`, `namespace`, `workflow` or `trigger`.
 pub async fn pause(rest: &Rest, kind: &str, change: Pause) -> Result<(), Failed> {
     let (name, body, state) = match change {
         Pause::Pause { name, reason } => (name, Some(json!({ "reason": reason })), "paused"),

@@ -5,12 +5,13 @@ use std::path::Path;
 use reqwest::Method;
 use serde_json::Value;
 
-use crate::args::{Format, Trigger};
+use crate::args::{Format, Pause, Trigger};
 use crate::ask::confirm;
 use crate::error::Failed;
 use crate::files;
 use crate::list::nothing;
 use crate::moments::ago;
+use crate::pools::pause;
 use crate::print::{self, text};
 use crate::rest::{Rest, place_text, segment};
 
@@ -18,6 +19,12 @@ use crate::rest::{Rest, place_text, segment};
 pub async fn run(rest: &Rest, trigger: Trigger, format: Format) -> Result<(), Failed> {
     match trigger {
         Trigger::Apply { file } => store(rest, &file).await.map(|body| println!("{}", stored(&body))),
+        Trigger::Pause { id } => pause(rest, "trigger", Pause::Pause { name: id, reason: String::new() }).await,
+        Trigger::Resume { id } => pause(rest, "trigger", Pause::Resume { name: id }).await,
+        Trigger::Fire { id } => {
+            let fired = rest.send(rest.request(Method::POST, &format!("/triggers/{}/fire", segment(&id)?))).await;
+            fired.map(|(_, body)| println!("{}", text(&body, "id")))
+        }
         Trigger::List => list(rest, format).await,
         Trigger::Get { id } => get(rest, &id, format).await,
         Trigger::Delete { id, yes } => delete(rest, &id, yes).await,
@@ -59,6 +66,7 @@ pub async fn list(rest: &Rest, format: Format) -> Result<(), Failed> {
     let time = |it: &Value, field: &str| if wide { text(it, field) } else { ago(&text(it, field)) };
     let row = |it: &Value| {
         let state = if it["problem"].is_object() { "PROBLEM" } else { "ok" };
+        let state = if it["paused"] == true { "paused" } else { state };
         let mut cells = vec![text(it, "id"), text(it, "workflow"), source(it), zone(it)];
         cells.extend([time(it, "nextAt"), time(it, "lastAt"), state.to_owned()]);
         if wide {

@@ -2,7 +2,7 @@
 //!
 //! Every API server reads all events. In a shared database, the one that comes first writes them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,8 +10,9 @@ use futures::future::BoxFuture;
 use metrics::{counter, gauge, histogram};
 use nova_bus::{Batch, BusError, ReadError, Reader, SharedBus, Topic, event_partition};
 use nova_wire::{ClusterId, v1};
+use parking_lot::Mutex;
 use prost::Message;
-use tokio::sync::{broadcast, watch};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::metrics as names;
@@ -28,16 +29,17 @@ const GATHER_MS: (u64, u64) = (3, 50);
 const LAG_EVERY: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
-/// Maximum number of messages that a slow subscriber can be behind.
-const TOLD: usize = 8_192;
 
-/// Events that were written to the tables, for subscribers.
+/// Those who wait for events, by execution.
+type Watchers = Arc<Mutex<HashMap<[u8; 16], watch::Sender<()>>>>;
+
+/// A message of the event topic.
 #[derive(Clone, Debug)]
 pub struct Told {
     /// Time of the events, in milliseconds.
     pub at_ms: u64,
     /// The events of one execution.
-    pub happened: Arc<v1::ExecutionEvents>,
+    pub happened: v1::ExecutionEvents,
 }
 
 /// Adds labels to new executions before they are written.
@@ -59,7 +61,7 @@ struct News {
 /// Reads the event topic. Clones are handles to the same reader.
 #[derive(Clone)]
 pub struct Ingester {
-    told: broadcast::Sender<Told>,
+    watchers: Watchers,
     fresh: watch::Receiver<Instant>,
     next: watch::Receiver<BTreeMap<u32, u64>>,
     bus: SharedBus,
@@ -75,7 +77,7 @@ impl Ingester {
         labeller: Option<Box<dyn Labeller>>,
         stop: CancellationToken,
     ) -> Self {
-        let (told, _) = broadcast::channel(TOLD);
+        let watchers = Watchers::default();
         let (fresh_sender, fresh) = watch::channel(Instant::now());
         let (next_sender, next) = watch::channel(BTreeMap::new());
         let letters = crate::triggers::follow(history.clone(), SharedBus::clone(&bus), cluster);
@@ -84,7 +86,7 @@ impl Ingester {
             bus: SharedBus::clone(&bus),
             cluster,
             labeller,
-            told: told.clone(),
+            watchers: Arc::clone(&watchers),
             fresh: fresh_sender,
             next: next_sender,
         };
@@ -97,13 +99,17 @@ impl Ingester {
                 () = stop.cancelled() => {}
             }
         });
-        Self { told, fresh, next, bus }
+        Self { watchers, fresh, next, bus }
     }
 
-    /// Subscribes to all events that are written from now on.
+    /// A receiver that changes whenever events of an execution were written.
     #[must_use]
-    pub fn follow(&self) -> broadcast::Receiver<Told> {
-        self.told.subscribe()
+    pub fn watch(&self, execution: [u8; 16]) -> watch::Receiver<()> {
+        let mut watchers = self.watchers.lock();
+        if watchers.len() == watchers.capacity() {
+            watchers.retain(|_, it| !it.is_closed());
+        }
+        watchers.entry(execution).or_default().subscribe()
     }
 
     /// Time since the tables were last known to be complete.
@@ -148,7 +154,7 @@ struct Work {
     history: History,
     bus: SharedBus,
     cluster: ClusterId,
-    told: broadcast::Sender<Told>,
+    watchers: Watchers,
     fresh: watch::Sender<Instant>,
     next: watch::Sender<BTreeMap<u32, u64>>,
 }
@@ -243,10 +249,11 @@ impl Work {
             histogram!(names::WRITE_SECONDS).record(begun.elapsed().as_secs_f64());
             counter!(names::EVENTS).increment(before as u64);
             self.tell_next(&positions);
-            for told in news.told {
-                // This fails if there are no subscribers.
-                let _ = self.told.send(told);
-            }
+            let watchers = self.watchers.lock();
+            news.told
+                .iter()
+                .filter_map(|it| watchers.get(&it.happened.execution[..]))
+                .for_each(|it| it.send_replace(()));
         }
     }
 
@@ -302,7 +309,7 @@ impl Work {
                 *seen = message.seq;
                 if let Some(v1::outbox_message::Body::Events(happened)) = message.body {
                     news.numbers.push((opened.shard, message.seq));
-                    news.told.push(Told { at_ms: message.at_ms, happened: Arc::new(happened) });
+                    news.told.push(Told { at_ms: message.at_ms, happened });
                 }
             }
             news.positions.seen.insert(opened.shard, *seen);

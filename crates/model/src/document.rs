@@ -69,13 +69,7 @@ pub const NO_FILE: &str = "document";
 pub fn compile(document: &Document) -> Result<Compiled, Problems> {
     let mut report = document.report.clone();
     let tree = &document.tree;
-    let standard = if low_code::is_low_code(tree) {
-        Some(low_code::convert(tree, &mut report))
-    } else if actions::is_action_list(tree) {
-        Some(actions::convert(tree, &document.file, &mut report))
-    } else {
-        None
-    };
+    let standard = document.converted(&mut report);
     let (tree, low_code) = match &standard {
         None => (tree, false),
         // The conversion has already reported why the document is not valid.
@@ -175,6 +169,24 @@ fn compile_schema(input: &Tree, report: &mut Report) -> Option<InputSchema> {
 }
 
 impl Document {
+    /// The result of its conversion, if it has another format than `nova/v1`.
+    fn converted(&self, report: &mut Report) -> Option<Option<Tree>> {
+        let tree = &self.tree;
+        if low_code::is_low_code(tree) {
+            Some(low_code::convert(tree, report))
+        } else if actions::is_action_list(tree) {
+            Some(actions::convert(tree, &self.file, report))
+        } else {
+            None
+        }
+    }
+
+    /// The document in the format `nova/v1`.
+    #[must_use]
+    pub fn standard(&self) -> serde_json::Value {
+        self.converted(&mut Report::default()).flatten().as_ref().unwrap_or(&self.tree).to_json()
+    }
+
     /// Name of its file.
     #[must_use]
     pub fn file_name(&self) -> &str {

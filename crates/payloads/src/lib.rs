@@ -14,6 +14,7 @@ mod encrypted;
 mod files;
 mod logs;
 mod messages;
+mod named;
 mod open;
 mod stored;
 mod sums;

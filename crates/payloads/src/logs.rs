@@ -25,20 +25,6 @@ impl Payloads {
         self.write(&[owner.namespace, &nova_wire::hex(owner.execution), FOLDER, name], lines).await
     }
 
-    /// Stores an object under a path that is given by its parts.
-    ///
-    /// # Errors
-    /// See [`StoreError`].
-    pub async fn write(&self, path: &[&str], content: Bytes) -> Result<(), StoreError> {
-        let store = self.0.as_ref().ok_or(StoreError::NoFiles)?;
-        store
-            .objects
-            .put(&path.iter().copied().collect(), content.into())
-            .await
-            .map(drop)
-            .map_err(StoreError::Unavailable)
-    }
-
     /// Deletes the parts of all logs that are older than `age`.
     ///
     /// # Errors

@@ -60,8 +60,16 @@ impl Payloads {
     /// # Errors
     /// When the store fails.
     pub async fn delete_all(&self, namespace: &str, execution: &[u8]) -> Result<(), StoreError> {
+        self.delete_folder(&[namespace, &nova_wire::hex(execution)]).await
+    }
+
+    /// Deletes all objects in a folder.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn delete_folder(&self, folder: &[&str]) -> Result<(), StoreError> {
         let Some(store) = &self.0 else { return Ok(()) };
-        let folder = Path::from_iter([namespace, &nova_wire::hex(execution)]);
+        let folder = Path::from_iter(folder.iter().copied());
         let found: Vec<_> = store.objects.list(Some(&folder)).try_collect().await.map_err(StoreError::Unavailable)?;
         for object in found {
             store.forget(object.location.as_ref());

@@ -16,6 +16,8 @@ pub struct TriggerSpec {
     pub workflow: String,
     /// The version of the workflow. `None` means the newest version at the time of each start.
     pub version: Option<u32>,
+    /// Whether it starts nothing for now. A document without this field leaves a stored trigger as it is.
+    pub paused: Option<bool>,
     /// The type of the trigger, with its own fields.
     pub kind: Kind,
 }
@@ -40,6 +42,15 @@ pub struct Cron {
     pub input: Option<Value>,
     /// The handling of missed slots.
     pub catch_up: CatchUp,
+}
+
+impl Cron {
+    /// The input of the execution of a slot, as JSON.
+    #[must_use]
+    pub fn input_at(&self, trigger: &str, slot_ms: u64) -> String {
+        let usual = || json!({ "trigger": trigger, "slot": crate::time_of(slot_ms), "slotMs": slot_ms }).to_string();
+        self.input.as_ref().map_or_else(usual, Value::to_string)
+    }
 }
 
 /// The handling of slots that were missed because no trigger service ran or no execution could be started.
@@ -107,7 +118,7 @@ fn read(document: &[u8]) -> Result<Value, Vec<Problem>> {
     serde_json::from_slice(document).map_err(|error| unreadable(format!("not JSON: {error}")))
 }
 
-const SHARED: [&str; 5] = ["id", "workflow", "version", "type", "input"];
+const SHARED: [&str; 6] = ["id", "workflow", "version", "type", "input", "paused"];
 
 impl TriggerSpec {
     /// Parses a document.
@@ -173,6 +184,9 @@ impl TriggerSpec {
         fields.insert("id".into(), json!(self.id));
         if !self.workflow.is_empty() {
             fields.insert("workflow".into(), json!(self.workflow));
+        }
+        if self.paused == Some(true) {
+            fields.insert("paused".into(), json!(true));
         }
         if let Some(version) = self.version {
             fields.insert("version".into(), json!(version));
@@ -261,7 +275,11 @@ impl Reader {
             }
             None => None,
         };
-        Some(TriggerSpec { id: id?, workflow: workflow?, version: version?, kind: kind? })
+        let paused = fields.get("paused").map(Value::as_bool);
+        if paused == Some(None) {
+            self.tell("/paused", codes::WRONG_TYPE, "must be true or false".to_owned());
+        }
+        Some(TriggerSpec { paused: paused.flatten(), id: id?, workflow: workflow?, version: version?, kind: kind? })
     }
 
     fn only(&mut self, fields: &Map<String, Value>, kind: &str, own: &[&str]) {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nova_program::{BodyForm, BodyIx, NodeIx, NodeKind, Program};
 use nova_wire::v1;
+use serde_json::Value;
 
 /// What became of the nodes of the outermost scope.
 #[derive(Default)]
@@ -15,6 +16,8 @@ pub(crate) struct Earlier {
     sets: Vec<(Option<NodeIx>, u32, v1::Payload)>,
     /// Whether the execution completed. Otherwise, everything that can be undone was undone.
     is_completed: bool,
+    /// Nodes that are new or different in another version.
+    changed: BTreeSet<NodeIx>,
 }
 
 impl Earlier {
@@ -43,6 +46,33 @@ impl Earlier {
         }
     }
 
+    /// Makes these the results of another version, as far as its nodes are the same. Each comes with its document.
+    pub(crate) fn carry_over(
+        &mut self,
+        (old, old_document): (&Program, &Value),
+        (new, new_document): (&Program, &Value),
+    ) {
+        let (before, now) = (definitions(old, old_document), definitions(new, new_document));
+        let mut moved = BTreeMap::new();
+        for (id, (node, definition)) in now {
+            match before.get(id).filter(|(_, known)| *known == definition) {
+                Some((earlier, _)) => _ = moved.insert(*earlier, node),
+                None => _ = self.changed.insert(node),
+            }
+        }
+        let node = |earlier: NodeIx| moved.get(&earlier).copied();
+        let var = |earlier: u32| {
+            new.body(BodyIx::ROOT)
+                .vars
+                .clone()
+                .find(|var| new.variables[*var as usize].name == old.variables[earlier as usize].name)
+        };
+        self.completed =
+            std::mem::take(&mut self.completed).into_iter().filter_map(|(at, it)| Some((node(at)?, it))).collect();
+        self.skipped = self.skipped.iter().copied().filter_map(node).collect();
+        self.sets = self.sets.drain(..).filter_map(|(by, at, value)| Some((node(by?), var(at)?, value))).collect();
+    }
+
     /// The results to keep. With `from`, that node and all that follow run again; otherwise those that did not complete,
     /// and all that follow them. What was undone always runs again.
     pub(crate) fn kept(self, program: &Program, from: Option<NodeIx>) -> v1::submit::Earlier {
@@ -51,7 +81,7 @@ impl Earlier {
             let is_undone = !self.is_completed && self.completed.contains_key(node) && can_be_undone(program, *node);
             let leaves = matches!(program.node(*node).kind, NodeKind::Leave(_)) && self.completed.contains_key(node);
             let has_ended = self.completed.contains_key(node) || self.skipped.contains(node);
-            is_undone || leaves || from.map_or(!has_ended, |from| *node == from)
+            self.changed.contains(node) || is_undone || leaves || from.map_or(!has_ended, |from| *node == from)
         };
         let again = following(program, root.nodes.clone().map(NodeIx).filter(runs_again).collect());
         let is_kept = |node: &NodeIx| !again.contains(node);
@@ -79,6 +109,18 @@ impl Earlier {
                 .collect(),
         }
     }
+}
+
+/// The outermost nodes by id, each with what its result depends on: the initial variables, its own text, and its edges.
+fn definitions<'a>(program: &'a Program, document: &'a Value) -> BTreeMap<&'a str, (NodeIx, Vec<&'a Value>)> {
+    let (spec, own) = (&document["spec"], program.body(BodyIx::ROOT).nodes.clone().map(NodeIx));
+    let mut all: BTreeMap<_, _> = own.map(|node| (&*program.node(node).id, (node, vec![&spec["vars"]]))).collect();
+    for (list, field) in [("do", "id"), ("nodes", "id"), ("edges", "target")] {
+        for part in spec[list].as_array().into_iter().flatten() {
+            all.entry(part[field].as_str().unwrap_or_default()).and_modify(|(_, parts)| parts.push(part));
+        }
+    }
+    all
 }
 
 /// The node of the outermost scope that is or contains a node.

@@ -1,5 +1,7 @@
 //! JSON form of events.
 
+mod schema;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Index;
@@ -11,6 +13,7 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+pub(crate) use self::schema::EventBody;
 use crate::view::{ErrorBody, Paths, error, json as raw, moment, node_path, outcome};
 
 /// An event with its fields. Values from users are kept as they were written, because a [`Value`] would round their
@@ -61,8 +64,8 @@ impl fmt::Display for Rendered {
 
 /// Turns the events of one execution into JSON, in order.
 pub(crate) struct Renderer<'a> {
-    program: &'a Program,
-    paths: Paths,
+    pub program: &'a Program,
+    pub paths: Paths,
 }
 
 impl<'a> Renderer<'a> {
@@ -199,6 +202,7 @@ impl<'a> Renderer<'a> {
             out.insert("by".into(), event.by.clone().into());
         }
         out.insert("type".into(), kind.into());
+        debug_assert!(schema::describes(kind, out.0.keys()), "the schema of events lacks a part of {out}");
         out
     }
 

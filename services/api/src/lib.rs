@@ -14,6 +14,8 @@ mod admission;
 mod approvals;
 pub mod audit;
 mod config;
+mod console;
+mod drafts;
 mod earlier;
 mod erasures;
 mod events;

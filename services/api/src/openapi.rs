@@ -11,15 +11,15 @@ use utoipa::{Modify, OpenApi};
 
 use crate::access::{Needs, Table};
 use crate::approvals;
-use crate::explain;
 use crate::handlers::{
-    bulk, cluster, executions, file, keys, kinds, log, namespaces, pauses, payload, rerun, secrets, signals, submit,
-    suspend, watch, workflows,
+    bulk, cluster, executions, file, keys, kinds, language, log, namespaces, pauses, payload, rerun, secrets, signals,
+    submit, suspend, watch, workflows,
 };
 use crate::machines::{handlers as machines, hosts};
 use crate::pools::handlers as pools;
 use crate::routes;
 use crate::usage::{self, quotas};
+use crate::{console, drafts, explain};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -29,11 +29,30 @@ use crate::usage::{self, quotas};
         description = "Durable, event-streamed execution of workflows.",
         license(name = "Apache-2.0")
     ),
+    components(schemas(console::socket::ClientMessage, console::socket::ServerMessage)),
     paths(
         workflows::validate,
         workflows::apply,
         workflows::get,
         workflows::list,
+        workflows::versions::source,
+        workflows::versions::list,
+        workflows::versions::diff,
+        workflows::grid::get,
+        workflows::nodes::add,
+        workflows::nodes::replace,
+        workflows::nodes::remove,
+        language::test,
+        language::evaluate,
+        language::schema,
+        drafts::list,
+        drafts::create,
+        drafts::discard,
+        drafts::publish,
+        console::socket::open,
+        cluster::control::pause,
+        cluster::control::resume,
+        cluster::control::fire,
         kinds::get,
         workflows::delete,
         submit::submit,
@@ -145,8 +164,10 @@ impl Modify for Everywhere {
     fn modify(&self, document: &mut utoipa::openapi::OpenApi) {
         let table = Table::new(routes::permissions());
         for (path, item) in &mut document.paths.paths {
-            let PathItem { get, post, delete, .. } = item;
-            for (operation, method) in [(get, Method::GET), (post, Method::POST), (delete, Method::DELETE)] {
+            let PathItem { get, post, put, delete, .. } = item;
+            for (operation, method) in
+                [(get, Method::GET), (post, Method::POST), (put, Method::PUT), (delete, Method::DELETE)]
+            {
                 if let Some(operation) = operation {
                     let needs = table.needs(path, &method).unwrap_or(Needs::Nothing);
                     complete(operation, method != Method::GET, needs);
@@ -175,6 +196,9 @@ fn complete(operation: &mut Operation, changes: bool, needs: Needs) {
     if matches!(needs, Needs::InNamespace(_)) {
         operation.parameters.get_or_insert_default().push(RefOr::T(namespace()));
     }
+    if let Needs::InNamespace(permission) | Needs::InCluster(permission) = needs {
+        operation.extensions.get_or_insert_default().insert("x-permission".into(), permission.name().into());
+    }
     if needs != Needs::Nothing {
         let none: [&str; 0] = [];
         // The empty requirement means that the API server may accept requests without credentials.
@@ -183,7 +207,8 @@ fn complete(operation: &mut Operation, changes: bool, needs: Needs) {
     }
     // These operations accept an empty body. It stands for the default values, for a batch without lines, or for an
     // empty document, which validate reports as an error.
-    const MAY_BE_EMPTY: [&str; 7] = ["drain", "cancel", "suspend", "resume", "rerun", "batch", "validate"];
+    const MAY_BE_EMPTY: [&str; 8] =
+        ["fireTrigger", "drain", "cancel", "suspend", "resume", "rerun", "batch", "validate"];
     if let Some(RefOr::T(body)) = &mut operation.request_body
         && operation.operation_id.as_deref().is_some_and(|id| MAY_BE_EMPTY.contains(&id) || id.starts_with("pause"))
     {

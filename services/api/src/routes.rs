@@ -5,12 +5,11 @@ use axum::response::{IntoResponse, Response};
 use nova_access::Permission;
 
 use crate::access::oidc::login;
-use crate::access::{Needs, Route, Routes};
+use crate::access::{Needs, Route, Routes, session};
 use crate::approvals;
-use crate::explain;
 use crate::handlers::{
-    bulk, cluster, executions, file, keys, kinds, log, namespaces, pauses, payload, rerun, secrets, signals, submit,
-    suspend, watch, workflows,
+    bulk, cluster, executions, file, keys, kinds, language, log, namespaces, pauses, payload, rerun, secrets, signals,
+    submit, suspend, watch, workflows,
 };
 use crate::machines::{handlers as machines, hosts};
 use crate::openapi;
@@ -18,6 +17,7 @@ use crate::pools::handlers as pools;
 use crate::problem::Problem;
 use crate::usage::{self, quotas};
 use crate::webhooks;
+use crate::{console, drafts, explain};
 
 pub(crate) fn api() -> Routes {
     use Needs::{Identity, InCluster, InNamespace, Nothing};
@@ -73,6 +73,24 @@ pub(crate) fn api() -> Routes {
         .get("/triggers", InNamespace(May::TriggersRead), cluster::triggers)
         .get("/triggers/{id}", InNamespace(May::TriggersRead), cluster::trigger)
         .delete("/triggers/{id}", InNamespace(May::TriggersWrite), cluster::delete_trigger)
+        .get("/workflows/{name}/source", InNamespace(May::WorkflowsRead), workflows::versions::source)
+        .get("/workflows/{name}/versions", InNamespace(May::WorkflowsRead), workflows::versions::list)
+        .get("/workflows/{name}/diff", InNamespace(May::WorkflowsRead), workflows::versions::diff)
+        .get("/workflows/{name}/grid", InNamespace(May::ExecutionsRead), workflows::grid::get)
+        .post("/workflows/{name}/nodes", InNamespace(May::WorkflowsWrite), workflows::nodes::add)
+        .put("/workflows/{name}/nodes/{id}", InNamespace(May::WorkflowsWrite), workflows::nodes::replace)
+        .delete("/workflows/{name}/nodes/{id}", InNamespace(May::WorkflowsWrite), workflows::nodes::remove)
+        .post("/workflow-tests", InNamespace(May::WorkflowsWrite), language::test)
+        .post("/expressions/evaluate", InNamespace(May::ExecutionsRead), language::evaluate)
+        .get("/schemas/workflow", Identity, language::schema)
+        .get("/drafts", InNamespace(May::WorkflowsRead), drafts::list)
+        .post("/drafts", InNamespace(May::WorkflowsWrite), drafts::create)
+        .delete("/drafts/{name}", InNamespace(May::WorkflowsWrite), drafts::discard)
+        .post("/drafts/{name}/publish", InNamespace(May::WorkflowsWrite), drafts::publish)
+        .get("/socket", InNamespace(May::ExecutionsRead), console::socket::open)
+        .post("/triggers/{id}/pause", InNamespace(May::ExecutionsControl), cluster::control::pause)
+        .delete("/triggers/{id}/pause", InNamespace(May::ExecutionsControl), cluster::control::resume)
+        .post("/triggers/{id}/fire", InNamespace(May::ExecutionsStart), cluster::control::fire)
         .get("/kinds", Identity, kinds::get)
         .get("/workers", InCluster(May::WorkersRead), cluster::workers)
         .post("/workers/{name}/drain", InCluster(May::WorkersDrain), cluster::drain)
@@ -121,7 +139,16 @@ pub(crate) fn login() -> Routes {
     Routes::under("/auth")
         .get("/login", Needs::Nothing, login::login)
         .get("/callback", Needs::Nothing, login::callback)
+        .get("/session", Needs::Nothing, session::ways)
+        .post("/session", Needs::Identity, session::begin)
         .post("/logout", Needs::Nothing, login::logout)
+}
+
+/// The files of the console, which contain no data.
+pub(crate) fn console() -> Routes {
+    let pages =
+        Routes::under("").get("/", Needs::Nothing, console::page).get("/ui/{*page}", Needs::Nothing, console::page);
+    pages.get("/assets/{name}", Needs::Nothing, console::asset)
 }
 
 /// The routes that all services have.
@@ -136,7 +163,7 @@ pub(crate) const OBSERVE: [(&str, Needs); 4] = [
 #[must_use]
 pub fn permissions() -> Vec<Route> {
     let observed = Routes::under("").with(axum::Router::new(), &OBSERVE);
-    [observed, login(), webhooks(), api()].into_iter().flat_map(|routes| routes.into_parts().1).collect()
+    [observed, console(), login(), webhooks(), api()].into_iter().flat_map(|routes| routes.into_parts().1).collect()
 }
 
 async fn document() -> Response {

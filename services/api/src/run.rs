@@ -36,6 +36,7 @@ use crate::access::{Access, Keys, Routes, Table};
 use crate::admission::{Admission, Gate, Limits};
 use crate::audit::Audit;
 use crate::config::Config;
+use crate::drafts::Drafts;
 use crate::erasures::{self, Erasures};
 use crate::machines;
 use crate::metrics::{self as names, Requests};
@@ -179,7 +180,12 @@ impl Api {
                 Some(Audit::open(path).map_err(failed)?)
             }
         };
-        let payloads = Payloads::open(&config.object_store)?.with_keys(keys, config.encryption.payloads);
+        let payloads = Payloads::open(&config.object_store)?.with_keys(keys.clone(), config.encryption.payloads);
+        let beside_history = || Payloads::open(&config.history.with_extension("drafts").to_string_lossy());
+        let drafts = match payloads.is_open() {
+            true => payloads.clone(),
+            false => beside_history().unwrap_or_default().with_keys(keys, config.encryption.payloads),
+        };
         let labels = Box::new(InputLabels::new(coordinators.clone(), payloads.clone()));
         let app = Arc::new(Shared {
             rates: Rates::new(config.auth.requests_per_minute),
@@ -188,6 +194,7 @@ impl Api {
             secrets,
             erasures: Erasures::new(coordinators.clone()),
             machines: machines::Machines::new(&coordinators),
+            drafts: Drafts::new(coordinators.clone(), drafts),
             pools: Pools::new(&coordinators),
             pauses: Records::new(coordinators.clone()),
             quotas: Quotas::new(&coordinators),
@@ -287,6 +294,8 @@ fn start_tasks(app: &App, keda: Option<TcpListener>, stop: &CancellationToken) -
     start(Box::pin(machines::run(Arc::clone(app))));
     start(Box::pin(pools::autoscaler::run(Arc::clone(app))));
     start(Box::pin(quotas::run(Arc::clone(app))));
+    let own = Arc::clone(app);
+    start(Box::pin(async move { own.drafts.records.follow().await }));
     if app.payloads.is_open() {
         start(Box::pin(payloads::sweep(Arc::clone(app))));
     }
@@ -331,6 +340,7 @@ fn router(app: App, metrics: MetricsPage, around: Arc<Middleware>) -> Router {
     let (webhooks, _) = routes::webhooks().into_parts();
     api.merge(observed)
         .merge(login)
+        .merge(routes::console().into_parts().0)
         .merge(webhooks)
         .fallback(|| async { Problem::not_found("no such path") })
         .method_not_allowed_fallback(|| async {

@@ -21,6 +21,7 @@ use crate::access::rates::Rates;
 use crate::admission::Admission;
 use crate::audit::Audit;
 use crate::config::Config;
+use crate::drafts::Drafts;
 use crate::erasures::Erasures;
 use crate::handlers::pauses::Pause;
 use crate::machines::Machines;
@@ -47,6 +48,7 @@ pub(crate) struct Shared {
     pub secrets: Secrets,
     pub erasures: Erasures,
     pub machines: Machines,
+    pub drafts: Drafts,
     pub pools: Pools,
     pub pauses: Records<Pause>,
     pub quotas: Quotas,

@@ -36,6 +36,17 @@ pub(crate) struct Version {
     pub compiled: Compiled,
 }
 
+impl Version {
+    /// The document in the format `nova/v1`.
+    pub(crate) async fn standard(&self) -> Result<serde_json::Value, Problem> {
+        let document = self.document.clone();
+        let reading = move || {
+            nova_model::parse(&document, "stored", nova_model::Format::Json).map(|it| it.standard()).unwrap_or_default()
+        };
+        nova_host::blocking::run(reading).await.map_err(|error| Problem::unavailable(error.to_string()))
+    }
+}
+
 /// The newest version of a workflow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Newest {
@@ -170,7 +181,13 @@ impl Workflows {
         }
     }
 
-    async fn fetch(&self, namespace: &str, name: &str, version: Option<u32>) -> Result<Arc<Version>, Problem> {
+    /// Asks the coordinators, so the newest version is never an outdated one.
+    pub(crate) async fn fetch(
+        &self,
+        namespace: &str,
+        name: &str,
+        version: Option<u32>,
+    ) -> Result<Arc<Version>, Problem> {
         let request = v1::GetWorkflowRequest { namespace: namespace.into(), name: name.into(), version };
         let answer = self
             .coordinators

@@ -3,10 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use metrics::counter;
 use nova_trigger_rules::{Cron, Plan, Source, codes, limits, number_of_beginning};
-use serde_json::json;
 
 use crate::context::{Context, Entry};
 use crate::metrics as names;
@@ -122,7 +120,7 @@ async fn ready(context: &Context, entry: &Entry, outlet: &Outlet) -> Option<Arc<
 
 async fn fire(context: &Context, entry: &Entry, outlet: &Outlet, cron: &Cron, target: &Target, slot: u64) {
     context.submitter.room().await;
-    let input = input(entry, cron, slot);
+    let input: bytes::Bytes = cron.input_at(&entry.id, slot).into();
     match target.check(&input) {
         Ok(()) => {
             counter!(names::FIRED, "kind" => "cron").increment(1);
@@ -138,15 +136,4 @@ async fn fire(context: &Context, entry: &Entry, outlet: &Outlet, cron: &Cron, ta
     let mut acknowledged = outlet.acknowledged.subscribe();
     // This cannot fail, because the outlet holds the sender.
     let _ = acknowledged.wait_for(|number| *number >= Some(slot)).await;
-}
-
-fn input(entry: &Entry, cron: &Cron, slot: u64) -> Bytes {
-    let input = match &cron.input {
-        Some(input) => input.to_string(),
-        None => {
-            let at = nova_trigger_rules::time_of(slot);
-            json!({ "trigger": &*entry.id, "slot": at, "slotMs": slot }).to_string()
-        }
-    };
-    input.into()
 }

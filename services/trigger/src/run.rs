@@ -260,6 +260,7 @@ async fn reconcile(context: &Arc<Context>, tasks: &mut Tasks, triggers: &[v1::Tr
 fn begin(context: &Arc<Context>, trigger: &v1::Trigger) -> Running {
     let of = trigger.clone();
     match TriggerSpec::parse_stored(&trigger.id, &trigger.workflow, &trigger.spec) {
+        Ok(spec) if spec.paused == Some(true) => Running { of, task: None },
         Ok(spec) => {
             let entry = Arc::new(Entry {
                 namespace: trigger.namespace.as_str().into(),

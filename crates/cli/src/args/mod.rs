@@ -487,6 +487,21 @@ pub enum Trigger {
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         id: String,
     },
+    /// Pause a trigger: slots are skipped, records wait, and a webhook answers 503.
+    Pause {
+        /// Id of the trigger.
+        id: String,
+    },
+    /// End the pause of a trigger.
+    Resume {
+        /// Id of the trigger.
+        id: String,
+    },
+    /// Start the workflow of a schedule now.
+    Fire {
+        /// Id of the trigger.
+        id: String,
+    },
     /// Remove a trigger. If it is created again, it may skip what was due in between.
     Delete {
         /// Id of the trigger.

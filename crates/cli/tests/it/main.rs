@@ -15,6 +15,7 @@ mod corners;
 mod directories;
 mod docs;
 mod doctor;
+mod editors;
 mod end_to_end;
 mod erasure;
 mod explain;

@@ -6,6 +6,7 @@ pub(crate) mod keys;
 pub(crate) mod oidc;
 mod path;
 pub(crate) mod rates;
+pub(crate) mod session;
 mod table;
 
 use std::sync::Arc;
@@ -111,7 +112,10 @@ impl Access {
 
     /// The token of a browser session.
     fn session<'h>(&self, method: &Method, headers: &'h HeaderMap) -> Result<Option<&'h str>, Box<Problem>> {
-        let Some(token) = self.oidc.as_ref().and_then(|_| cookie(headers, SESSION)) else { return Ok(None) };
+        // All ports of a host share their cookies, so a server without authentication may get those of another one.
+        let Some(token) = cookie(headers, SESSION).filter(|_| self.required || self.oidc.is_some()) else {
+            return Ok(None);
+        };
         // Browsers name the page that changes something, and foreign ones were already refused. Without a name, the request
         // could come from any page.
         let is_named = headers.contains_key(header::ORIGIN) || headers.contains_key("sec-fetch-site");

@@ -54,6 +54,10 @@ impl Routes {
         self.add(path, Method::POST, MethodFilter::POST, needs, handler)
     }
 
+    pub(crate) fn put<H: Handler<T, App>, T: 'static>(self, path: &str, needs: Needs, handler: H) -> Self {
+        self.add(path, Method::PUT, MethodFilter::PUT, needs, handler)
+    }
+
     pub(crate) fn delete<H: Handler<T, App>, T: 'static>(self, path: &str, needs: Needs, handler: H) -> Self {
         self.add(path, Method::DELETE, MethodFilter::DELETE, needs, handler)
     }

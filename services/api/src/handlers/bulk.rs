@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
 use super::executions::{age_ms, stop};
-use super::rerun::{Key, run_again};
+use super::rerun::{Key, RerunBody, run_again};
 use super::selection::{FilterBody, MOST, Place, Selection, error_code};
 use super::suspend::{Change, change};
 use crate::access::{Caller, forbidden};
@@ -300,7 +300,15 @@ async fn one(
         // All of a page are erased at once.
         BulkAction::Erase | BulkAction::Export => {}
         BulkAction::Rerun => {
-            let begun = run_again(app, row, id, request.from.as_deref(), Some(Key::once(id)), caller).await?;
+            let begun = run_again(
+                app,
+                row,
+                id,
+                &RerunBody { from: request.from.clone(), version: None },
+                Some(Key::once(id)),
+                caller,
+            )
+            .await?;
             item.rerun = Some(begun.id);
             if begun.repeated {
                 return Ok(BulkResult::Repeated);

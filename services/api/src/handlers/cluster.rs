@@ -17,6 +17,7 @@ use crate::problem::Problem;
 use crate::state::{App, Namespace, PATIENCE};
 
 mod anew;
+pub(crate) mod control;
 mod input;
 mod triggers;
 
@@ -140,9 +141,17 @@ pub(crate) async fn put_trigger(
     if !misfits.is_empty() {
         return Err(Problem::invalid_trigger(&misfits));
     }
-    let own = own_triggers(&app, &namespace).await?;
-    if !own.iter().any(|before| before.id == spec.id && anew::goes_on(before, &spec)) {
-        anew::begin(&app, &namespace, &spec).await?;
+    Ok((StatusCode::CREATED, Json(store(&app, namespace, spec).await?)).into_response())
+}
+
+async fn store(app: &App, namespace: String, mut spec: TriggerSpec) -> Result<serde_json::Value, Problem> {
+    let before = own_triggers(app, &namespace).await?.into_iter().find(|it| it.id == spec.id);
+    let was_paused =
+        before.as_ref().and_then(|it| TriggerSpec::parse_stored(&it.id, &it.workflow, &it.spec).ok()?.paused);
+    spec.paused = spec.paused.or(was_paused);
+    let skips_slots = was_paused == Some(true) && matches!(spec.kind, nova_trigger_rules::Kind::Cron(_));
+    if skips_slots || !before.is_some_and(|before| anew::goes_on(&before, &spec)) {
+        anew::begin(app, &namespace, &spec).await?;
     }
     let stored = spec.to_value();
     let trigger = v1::Trigger { namespace, id: spec.id, workflow: spec.workflow, spec: stored.to_string().into() };
@@ -152,7 +161,7 @@ pub(crate) async fn put_trigger(
     });
     match asking.await?.result {
         Some(v1::put_response::Result::Refused(refusal)) => Err(Problem::refused(&refusal)),
-        _ => Ok((StatusCode::CREATED, Json(stored)).into_response()),
+        _ => Ok(stored),
     }
 }
 

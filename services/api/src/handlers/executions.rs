@@ -54,7 +54,7 @@ pub struct ExecutionList {
 #[serde(rename_all = "camelCase")]
 pub struct EventList {
     /// Events in order.
-    #[schema(value_type = Vec<Object>)]
+    #[schema(value_type = Vec<crate::events::EventBody>)]
     pub events: Vec<Rendered>,
     /// Value for the parameter `after` to get the next page. Missing on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -257,7 +257,7 @@ pub(crate) async fn ended(
     wait: Duration,
 ) -> Result<Option<v1::Outcome>, Problem> {
     let bytes = id.0.to_be_bytes();
-    let mut told = app.ingester.follow();
+    let mut changes = app.ingester.watch(bytes);
     match find(app, namespace, id).await? {
         Known::Ended(row) => return Ok(row.outcome),
         Known::Open(_) if wait.is_zero() => return Ok(None),
@@ -265,10 +265,8 @@ pub(crate) async fn ended(
     }
     let waiting = async {
         loop {
-            match told.recv().await {
-                Ok(told) if told.happened.execution[..] != bytes => continue,
-                Err(tokio::sync::broadcast::error::RecvError::Closed) => return Ok(None),
-                Ok(_) | Err(tokio::sync::broadcast::error::RecvError::Lagged(_)) => {}
+            if changes.changed().await.is_err() {
+                return Ok(None);
             }
             let row = app.history.execution(namespace, &bytes).await?;
             if let Some(row) = row.filter(|row| row.ended_at_ms.is_some()) {

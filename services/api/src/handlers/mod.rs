@@ -7,6 +7,7 @@ pub(crate) mod executions;
 pub(crate) mod file;
 pub(crate) mod keys;
 pub(crate) mod kinds;
+pub(crate) mod language;
 pub(crate) mod log;
 pub(crate) mod namespaces;
 pub(crate) mod pauses;

@@ -29,6 +29,8 @@ use crate::view::hex;
 pub struct RerunBody {
     /// Node of the outermost scope from which on everything runs again. Default: the nodes that did not complete.
     pub from: Option<String>,
+    /// Another version of the workflow. Nodes that differ in it run again too.
+    pub version: Option<u32>,
 }
 
 /// The new execution.
@@ -50,19 +52,20 @@ pub(super) struct Key {
 }
 
 impl Key {
-    fn of_request(text: String, id: ExecutionId, from: Option<&str>) -> Self {
+    fn of_request(text: String, id: ExecutionId, RerunBody { from, version }: &RerunBody) -> Self {
         let mut content = blake3::Hasher::new();
-        content.update(b"rerun").update(&id.0.to_be_bytes()).update(from.unwrap_or_default().as_bytes());
+        content.update(b"rerun").update(&id.0.to_be_bytes()).update(from.as_deref().unwrap_or_default().as_bytes());
+        content.update(version.map(|it| format!("@{it}")).unwrap_or_default().as_bytes());
         Self { text, content: *content.finalize().as_bytes() }
     }
 
     /// The key with which an execution runs again only once.
     pub(super) fn once(id: ExecutionId) -> Self {
-        Self::of_request(format!("rerun:{id}"), id, None)
+        Self::of_request(format!("rerun:{id}"), id, &RerunBody::default())
     }
 }
 
-/// Run an execution that has ended again, as a new one with the same workflow version and input. Nodes that completed
+/// Run an execution that has ended again, as a new one with the same input. Nodes that completed
 /// keep their results.
 #[utoipa::path(post, path = "/api/v1/executions/{id}/rerun", tag = "executions",
     params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)), request_body = RerunBody,
@@ -80,12 +83,12 @@ pub(crate) async fn rerun(
 ) -> Result<Response, Problem> {
     let body: RerunBody = if body.is_empty() { RerunBody::default() } else { super::body::read(&body)? };
     let key = key_header(&headers).and_then(idempotency_key).map_err(Problem::bad_request)?;
-    let key = key.map(|key| Key::of_request(key, id, body.from.as_deref()));
+    let key = key.map(|key| Key::of_request(key, id, &body));
     let Known::Ended(row) = find(&app, &namespace, id).await? else {
         let title = "the execution has not ended; cancel it first";
         return Err(Problem::new(StatusCode::CONFLICT, "execution.running", title).execution(id.to_string()));
     };
-    let begun = run_again(&app, &row, id, body.from.as_deref(), key, &caller).await?;
+    let begun = run_again(&app, &row, id, &body, key, &caller).await?;
     let status = if begun.repeated { StatusCode::OK } else { StatusCode::ACCEPTED };
     Ok((status, Json(begun)).into_response())
 }
@@ -95,14 +98,17 @@ pub(super) async fn run_again(
     app: &Shared,
     row: &ExecutionRow,
     id: ExecutionId,
-    from: Option<&str>,
+    request: &RerunBody,
     key: Option<Key>,
     caller: &Caller,
 ) -> Result<RerunBegunBody, Problem> {
     let namespace = &row.namespace;
-    let version = app.workflows.of_execution(namespace, &row.workflow, row.version).await?;
+    let original = app.workflows.of_execution(namespace, &row.workflow, row.version).await?;
+    let other = request.version.filter(|it| *it != row.version);
+    let version =
+        if other.is_some() { app.workflows.get(namespace, &row.workflow, other).await? } else { original.clone() };
     let program = &version.compiled.program;
-    let from = match from {
+    let from = match request.from.as_deref() {
         Some(from) => {
             let mut own = program.body(BodyIx::ROOT).nodes.clone().map(NodeIx);
             let node = own.find(|node| *program.node(*node).id == *from);
@@ -118,9 +124,17 @@ pub(super) async fn run_again(
         for event in events.into_iter().flat_map(|entry| entry.happened.events) {
             match event.kind {
                 Some(v1::execution_event::Kind::Accepted(it)) => (input, labels) = (it.input, it.labels),
-                kind => earlier.take(program, v1::ExecutionEvent { kind, ..Default::default() }),
+                kind => earlier.take(&original.compiled.program, v1::ExecutionEvent { kind, ..Default::default() }),
             }
         }
+    }
+    if let Some(input) = input.as_ref().filter(|_| other.is_some()) {
+        let input = app.payloads.load(input).await.map_err(|error| crate::payloads::problem(&error))?;
+        version.compiled.check_input(&input).map_err(Problem::invalid_input)?;
+        earlier.carry_over(
+            (&original.compiled.program, &original.standard().await?),
+            (program, &version.standard().await?),
+        );
     }
     let kept = earlier.kept(program, from);
     // Ids with a dot belong to nodes that are not in the document.

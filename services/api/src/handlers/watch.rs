@@ -8,15 +8,15 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::sse::{Event, KeepAlive};
 use axum::response::{IntoResponse, Response, Sse};
-use nova_history::{EventPage, HistoryError, Told};
-use tokio::sync::broadcast;
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
+use futures::{StreamExt, stream};
+use nova_engine::ids::ExecutionId;
+use nova_history::{EventPage, HistoryError};
 
-use crate::events::{Renderer, is_last};
+use crate::events::{Rendered, Renderer, is_last};
 use crate::payloads;
 use crate::problem::Problem;
 use crate::state::{App, Id, Namespace};
+use crate::view::Paths;
 use crate::workflows::Version;
 
 /// Number of history entries that are read at once.
@@ -45,17 +45,18 @@ pub(crate) async fn watch(
             .and_then(|text| text.parse().ok())
             .ok_or_else(|| Problem::bad_request("header Last-Event-ID is not a number"))?,
     };
-    // Subscribes before the history is read, so that no event is missed in between.
-    let told = app.ingester.follow();
-    let (workflow, version) = super::executions::whose(&app, &namespace, id).await?;
+    let follower = Follower::new(Arc::clone(&app), &namespace, id, after).await?;
     if after > 0 && is_over(&app, &namespace, &id.0.to_be_bytes(), after).await? {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    let version = app.workflows.of_execution(&namespace, &workflow, version).await?;
-    let (sender, receiver) = mpsc::channel(64);
-    tokio::spawn(follow(app, id.0.to_be_bytes(), version, after, told, sender));
+    let pages = stream::unfold(follower, |mut it| async move { Some((stream::iter(it.next().await.ok()??), it)) });
+    let messages = pages.flatten().map(|event| {
+        let message =
+            Event::default().id(event["number"].to_string()).event(event["type"].as_str().unwrap_or_default());
+        Ok::<_, Infallible>(message.data(event.to_string()))
+    });
     let keep_alive = KeepAlive::new().interval(Duration::from_secs(15));
-    Ok(Sse::new(ReceiverStream::new(receiver)).keep_alive(keep_alive).into_response())
+    Ok(Sse::new(messages).keep_alive(keep_alive).into_response())
 }
 
 /// Whether the execution has ended and has no events after this one.
@@ -69,52 +70,51 @@ async fn is_over(app: &App, namespace: &str, id: &[u8], after: u64) -> Result<bo
     Ok(rows.iter().all(|row| row.happened.first_number + row.happened.events.len() as u64 <= after + 1))
 }
 
-async fn follow(
+/// Reads the events of an execution as they come.
+pub(crate) struct Follower {
     app: App,
     id: [u8; 16],
     version: Arc<Version>,
-    after: u64,
-    mut told: broadcast::Receiver<Told>,
-    out: mpsc::Sender<Result<Event, Infallible>>,
-) {
-    let mut renderer = Renderer::new(&version.compiled.program);
-    // The paths of scopes are derived from events. So all events are read, but only those that the client does not know
-    // are sent.
-    let (mut read, mut sent) = (0, after);
-    loop {
-        let Ok(EventPage { mut rows, more }) = app.history.events(&id, read, PAGE).await else { return };
-        payloads::fill_events(&app, &mut rows, &mut payloads::ANSWER_BYTES.clone()).await;
-        for row in &rows {
-            if row.happened.first_number <= read {
-                continue;
+    changes: tokio::sync::watch::Receiver<()>,
+    /// They follow from events. So all events are read, but only those that the client does not know are sent.
+    paths: Paths,
+    read: u64,
+    pub sent: u64,
+    has_ended: bool,
+}
+
+impl Follower {
+    pub(crate) async fn new(app: App, namespace: &str, id: ExecutionId, after: u64) -> Result<Self, Problem> {
+        let (workflow, version) = super::executions::whose(&app, namespace, id).await?;
+        let version = app.workflows.of_execution(namespace, &workflow, version).await?;
+        let (id, paths) = (id.0.to_be_bytes(), Renderer::new(&version.compiled.program).paths);
+        let mut changes = app.ingester.watch(id);
+        changes.mark_changed();
+        Ok(Self { app, id, version, changes, paths, read: 0, sent: after, has_ended: false })
+    }
+
+    /// Waits for further events. Returns `None` after the last one.
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<Rendered>>, Problem> {
+        let mut events = Vec::new();
+        while events.is_empty() {
+            if self.has_ended || self.changes.changed().await.is_err() {
+                return Ok(None);
             }
-            for event in renderer.entry(row, sent) {
-                let number = event["number"].as_u64().unwrap_or(0);
-                let kind = event["type"].as_str().unwrap_or_default().to_owned();
-                let message = Event::default().id(number.to_string()).event(kind).data(event.to_string());
-                if out.send(Ok(message)).await.is_err() {
-                    return;
-                }
+            let EventPage { mut rows, more } = self.app.history.events(&self.id, self.read, PAGE).await?;
+            rows.retain(|row| row.happened.first_number > self.read);
+            payloads::fill_events(&self.app, &mut rows, &mut payloads::ANSWER_BYTES.clone()).await;
+            let mut renderer =
+                Renderer { program: &self.version.compiled.program, paths: std::mem::take(&mut self.paths) };
+            for row in &rows {
+                events.extend(renderer.entry(row, self.sent));
+                self.read = row.happened.first_number + row.happened.events.len() as u64 - 1;
+                (self.sent, self.has_ended) = (self.sent.max(self.read), is_last(row));
             }
-            read = row.happened.first_number + row.happened.events.len() as u64 - 1;
-            sent = sent.max(read);
-            if is_last(row) {
-                return;
-            }
-        }
-        if more {
-            continue;
-        }
-        loop {
-            let next = tokio::select! {
-                next = told.recv() => next,
-                () = out.closed() => return,
-            };
-            match next {
-                Ok(told) if told.happened.execution[..] != id => {}
-                Err(broadcast::error::RecvError::Closed) => return,
-                Ok(_) | Err(broadcast::error::RecvError::Lagged(_)) => break,
+            self.paths = renderer.paths;
+            if more {
+                self.changes.mark_changed();
             }
         }
+        Ok(Some(events))
     }
 }

@@ -1,5 +1,9 @@
 //! Workflows: validate, apply, get, list, delete.
 
+pub(crate) mod grid;
+pub(crate) mod nodes;
+pub(crate) mod versions;
+
 use std::time::Duration;
 
 use axum::Json;
@@ -13,7 +17,7 @@ use nova_engine::deleted;
 use nova_model::{Compiled, Document, Format, KindsByPool, Problems};
 use nova_wire::v1;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
 use crate::access::Caller;
 use crate::problem::{Place, Problem};
@@ -85,6 +89,13 @@ pub(crate) struct VersionQuery {
     version: Option<u32>,
 }
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct BaseQuery {
+    /// Refuse the change unless this is the newest version; 0 if there must be none.
+    base: Option<u32>,
+}
+
 /// Longest wait for the list of workers, which is only needed for warnings.
 const WORKERS: Duration = Duration::from_secs(1);
 
@@ -150,32 +161,61 @@ pub(crate) async fn validate(
 
 /// Store a document. A changed document becomes a new version; an unchanged document changes nothing.
 #[utoipa::path(post, path = "/api/v1/workflows", tag = "workflows", request_body(content = String, content_type = "application/yaml"),
-    responses((status = 201, body = AppliedBody), (status = 200, body = AppliedBody, description = "the newest version has the same document"),
+    params(BaseQuery),
+    responses((status = 409, body = Problem), (status = 201, body = AppliedBody), (status = 200, body = AppliedBody, description = "the newest version has the same document"),
         (status = 404, body = Problem), (status = 422, body = Problem), (status = 503, body = Problem)))]
 pub(crate) async fn apply(
     State(app): State<App>,
+    Query(BaseQuery { base }): Query<BaseQuery>,
     caller: Caller,
     Namespace(namespace): Namespace,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let (source, compiled) = compile(&headers, body).await?.map_err(|problems| Problem::invalid_document(&problems))?;
-    let namespace = compiled.namespace.clone().unwrap_or(namespace);
+    let read = compile(&headers, body.clone()).await?.map_err(|problems| Problem::invalid_document(&problems))?;
+    let namespace = read.1.namespace.clone().unwrap_or(namespace);
     caller.needs(Permission::WorkflowsWrite, &namespace)?;
+    let applied = store(&app, namespace, body, read, base).await?;
+    Ok((if applied.new { StatusCode::CREATED } else { StatusCode::OK }, Json(applied)).into_response())
+}
+
+/// Stores the version after `base` of exactly this workflow.
+pub(crate) async fn replace(
+    app: &Shared,
+    namespace: &str,
+    name: &str,
+    text: String,
+    base: u32,
+) -> Result<AppliedBody, Problem> {
+    let text = Bytes::from(text);
+    let read =
+        compile(&HeaderMap::new(), text.clone()).await?.map_err(|problems| Problem::invalid_document(&problems))?;
+    if read.1.name != name || read.1.namespace.as_ref().is_some_and(|it| it != namespace) {
+        return Err(Problem::invalid(format!("metadata: must name the workflow {name} in the namespace {namespace}")));
+    }
+    store(app, namespace.into(), text, read, Some(base)).await
+}
+
+async fn store(
+    app: &Shared,
+    namespace: String,
+    text: Bytes,
+    (source, compiled): (Document, Compiled),
+    base: Option<u32>,
+) -> Result<AppliedBody, Problem> {
     let put = v1::PutWorkflow {
-        base: None,
         namespace: namespace.clone(),
         name: compiled.name.clone(),
         hash: compiled.hash.to_vec().into(),
         program: Some(nova_wire::program_to_wire(&compiled.program)),
         document: compiled.canonical.clone().into(),
+        base,
     };
-    let stored = put_version(&app, &put).await?;
+    let stored = put_version(app, &put).await?;
     app.workflows.stored(&namespace, &put.name, stored.version);
-    let status = if stored.new { StatusCode::CREATED } else { StatusCode::OK };
-    let warnings = warnings(&app, &source, &compiled).await;
-    let body = AppliedBody { namespace, name: put.name, version: stored.version, new: stored.new, warnings };
-    Ok((status, Json(body)).into_response())
+    let (warnings, ()) =
+        tokio::join!(warnings(app, &source, &compiled), versions::keep(app, &namespace, &put.hash, text));
+    Ok(AppliedBody { namespace, name: put.name, version: stored.version, new: stored.new, warnings })
 }
 
 async fn put_version(app: &Shared, put: &v1::PutWorkflow) -> Result<v1::WorkflowStored, Problem> {
@@ -186,6 +226,10 @@ async fn put_version(app: &Shared, put: &v1::PutWorkflow) -> Result<v1::Workflow
     match asking.await?.result {
         Some(v1::put_response::Result::Applied(v1::Applied { kind: Some(v1::applied::Kind::Workflow(stored)) })) => {
             Ok(stored)
+        }
+        Some(v1::put_response::Result::Refused(refusal)) if refusal.kind() == v1::refusal::Kind::Exists => {
+            Err(Problem::new(StatusCode::CONFLICT, "workflow.changed", "somebody else has changed the workflow")
+                .detail(refusal.what))
         }
         Some(v1::put_response::Result::Refused(refusal)) => Err(Problem::refused(&refusal)),
         _ => Err(Problem::unavailable("the coordinator returned no result")),
@@ -232,7 +276,7 @@ pub(crate) async fn delete(
 /// A version of a workflow, by default the newest.
 ///
 /// The versions of a deleted workflow stay readable by number, because executions refer to them.
-#[utoipa::path(get, path = "/api/v1/workflows/{name}", tag = "workflows",
+#[utoipa::path(get, path = "/api/v1/workflows/{name}", operation_id = "getWorkflow", tag = "workflows", operation_id = "workflow",
     params(("name" = String, Path), ("version" = Option<u32>, Query)),
     responses((status = 200, body = WorkflowBody), (status = 404, body = Problem)))]
 pub(crate) async fn get(
@@ -264,22 +308,25 @@ async fn catalogue(app: &Shared) -> Result<v1::GetCatalogueResponse, Problem> {
 }
 
 /// Newest versions of all workflows of the namespace.
-#[utoipa::path(get, path = "/api/v1/workflows", tag = "workflows",
+#[utoipa::path(get, path = "/api/v1/workflows", operation_id = "listWorkflows", tag = "workflows", operation_id = "workflows",
     responses((status = 200, body = WorkflowList), (status = 503, body = Problem)))]
 pub(crate) async fn list(
     State(app): State<App>,
     Namespace(namespace): Namespace,
 ) -> Result<Json<WorkflowList>, Problem> {
     let catalogue = catalogue(&app).await?;
-    let body = |info: v1::WorkflowInfo| WorkflowBody {
+    let known = catalogue.workflows.into_iter().filter(|info| !deleted::is_marker(&info.hash));
+    let own = known.filter(|info| info.namespace == namespace);
+    Ok(Json(WorkflowList { workflows: own.map(listed).collect() }))
+}
+
+fn listed(info: v1::WorkflowInfo) -> WorkflowBody {
+    WorkflowBody {
         namespace: info.namespace,
         name: info.name,
         version: info.version,
         hash: hex(&info.hash),
         created_at: moment(info.created_at_ms),
         document: None,
-    };
-    let known = catalogue.workflows.into_iter().filter(|info| !deleted::is_marker(&info.hash));
-    let own = known.filter(|info| info.namespace == namespace);
-    Ok(Json(WorkflowList { workflows: own.map(body).collect() }))
+    }
 }

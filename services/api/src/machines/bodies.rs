@@ -246,7 +246,7 @@ pub struct OpenBody {
 /// The plan of a drain.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct DrainBody {
+pub struct DrainPlanBody {
     /// `false` while the host is drained.
     pub open: bool,
     /// The machines that have a process there.

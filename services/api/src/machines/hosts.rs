@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use nova_client::machines::{host_key, wall_ms};
 use nova_vm_lifecycle::{Departure, Fleet, Host, Machine};
 
-use super::bodies::{DepartureBody, DrainBody, HostBody, HostList, OpenBody};
+use super::bodies::{DepartureBody, DrainPlanBody, HostBody, HostList, OpenBody};
 use super::{conflict, problem};
 use crate::handlers::body;
 use crate::problem::Problem;
@@ -39,8 +39,8 @@ pub(crate) async fn list(State(app): State<App>) -> Result<Json<HostList>, Probl
 
 /// What a drain of a host would do, or still has to do, with the machines of all namespaces.
 #[utoipa::path(get, path = "/api/v1/machine-hosts/{name}/drain", tag = "machines", operation_id = "machineHostDrain",
-    params(("name" = String, Path)), responses((status = 200, body = DrainBody), (status = 404, body = Problem)))]
-pub(crate) async fn drain(State(app): State<App>, Path(name): Path<String>) -> Result<Json<DrainBody>, Problem> {
+    params(("name" = String, Path)), responses((status = 200, body = DrainPlanBody), (status = 404, body = Problem)))]
+pub(crate) async fn drain(State(app): State<App>, Path(name): Path<String>) -> Result<Json<DrainPlanBody>, Problem> {
     app.machines.refresh().await?;
     let fleet = app.machines.fleet();
     let host = fleet.hosts().get(&name).ok_or_else(|| Problem::not_found(&format!("host {name}")))?;
@@ -51,7 +51,7 @@ pub(crate) async fn drain(State(app): State<App>, Path(name): Path<String>) -> R
         to: to.ok(),
     };
     let machines = fleet.departures(&[&name]).into_iter().map(body).collect();
-    Ok(Json(DrainBody { open: host.drain.is_none(), machines }))
+    Ok(Json(DrainPlanBody { open: host.drain.is_none(), machines }))
 }
 
 /// Drain a host, or call its drain off.

@@ -1,7 +1,6 @@
 //! `spec.history` of workflows: how long their executions are kept, and the fields by which they are found.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use nova_client::{ClientError, Coordinators, Repeat};
@@ -68,7 +67,7 @@ impl InputLabels {
             known.clear();
         }
         for told in messages.iter_mut() {
-            let v1::ExecutionEvents { namespace, events, .. } = Arc::make_mut(&mut told.happened);
+            let v1::ExecutionEvents { namespace, events, .. } = &mut told.happened;
             let Some(Kind::Accepted(new)) = events.first_mut().and_then(|it| it.kind.as_mut()) else { continue };
             key.0.clone_from(namespace);
             key.1.clone_from(&new.workflow);

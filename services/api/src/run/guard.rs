@@ -45,7 +45,8 @@ impl Guard {
                 problem.detail(format!("'{host}' is not a name of this machine; the setting `hosts` adds names")),
             );
         }
-        if request.method().is_safe() {
+        // Any page can open a WebSocket, and read from it.
+        if request.method().is_safe() && !headers.contains_key(header::UPGRADE) {
             return None;
         }
         let (origin, site) = (headers.get(header::ORIGIN), headers.get("sec-fetch-site"));

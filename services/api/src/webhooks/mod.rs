@@ -78,6 +78,9 @@ async fn take(
         Problem::new(StatusCode::UNAUTHORIZED, "webhook.signature", "the request is not signed by its sender")
             .detail(why)
     })?;
+    if spec.paused == Some(true) {
+        return Err(Problem::unavailable("the webhook is paused").retry_after(60));
+    }
     let content = content(&headers, &body);
     if content["type"] == "url_verification" && content["challenge"].is_string() {
         return Ok(Json(json!({ "challenge": content["challenge"] })).into_response());

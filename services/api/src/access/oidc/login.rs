@@ -40,7 +40,7 @@ pub(crate) fn cookie<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> 
     pairs.find(|(of, _)| *of == name).map(|(_, value)| value)
 }
 
-fn set_cookie(name: &str, value: &str, path: &str, seconds: u64, is_secure: bool) -> HeaderValue {
+pub(crate) fn set_cookie(name: &str, value: &str, path: &str, seconds: u64, is_secure: bool) -> HeaderValue {
     let secure = if is_secure { "; Secure" } else { "" };
     let text = format!("{name}={value}; Path={path}; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
     HeaderValue::try_from(text).unwrap_or(HeaderValue::from_static(""))
@@ -68,7 +68,7 @@ fn is_local(path: &str) -> bool {
         && path.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\')
 }
 
-fn oidc(app: &App) -> Result<&Oidc, Box<Problem>> {
+pub(crate) fn oidc(app: &App) -> Result<&Oidc, Box<Problem>> {
     let configured = app.access.oidc.as_ref().filter(|oidc| !oidc.settings.client_id.is_empty());
     configured.ok_or_else(|| Problem::not_found("login with a browser: `oidc.client_id` is not set").into())
 }
@@ -195,9 +195,8 @@ pub(crate) async fn callback(
 }
 
 /// Ends the session in this browser.
-pub(crate) async fn logout(State(app): State<App>) -> Result<Response, Problem> {
-    let oidc = oidc(&app)?;
-    Ok(redirect("/", vec![set_cookie(SESSION, "", "/", 0, oidc.is_secure())]))
+pub(crate) async fn logout(State(app): State<App>) -> Response {
+    redirect("/", vec![set_cookie(SESSION, "", "/", 0, oidc(&app).is_ok_and(Oidc::is_secure))])
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ use utoipa::ToSchema;
 use super::anew::position;
 use crate::problem::Problem;
 use crate::state::{PATIENCE, Shared};
+use crate::view::moment;
 
 /// Number of the newest rejections of a namespace that are searched.
 const REJECTIONS: u32 = 500;
@@ -37,6 +38,9 @@ pub struct TriggerBody {
     /// Next slot, RFC 3339 with milliseconds like all times here.
     #[serde(skip_serializing_if = "Option::is_none")]
     next_at: Option<String>,
+    /// The next ten slots. Lists leave them out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    upcoming: Option<Vec<String>>,
     /// Time of the newest slot or record that was processed.
     #[serde(skip_serializing_if = "Option::is_none")]
     last_at: Option<String>,
@@ -64,11 +68,6 @@ pub struct TriggerProblemBody {
 
 /// A slot or record that did not start an execution, after its time in milliseconds.
 type Failure = (u64, TriggerProblemBody);
-
-fn moment(ms: u64) -> String {
-    let at = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
-    format!("{:.3}", at.unwrap_or(jiff::Timestamp::MAX))
-}
 
 fn failure(problem: TriggerProblem) -> Failure {
     let TriggerProblem { at_ms, code, message, .. } = problem;
@@ -118,7 +117,12 @@ pub(super) async fn one(app: &Shared, namespace: &str, trigger: &v1::Trigger) ->
     let mut all: Vec<Failure> = letters.into_iter().map(failure).chain(rejected).collect();
     all.sort_by_key(|(at_ms, _)| std::cmp::Reverse(*at_ms));
     let begun = begun.remove(&listed.id);
+    let upcoming = match listed.spec.as_ref().map(|it| &it.kind) {
+        Some(Kind::Cron(cron)) => Some(cron.schedule.upcoming(crate::access::keys::now_ms(), 10)),
+        _ => None,
+    };
     let mut body = body(app, namespace, listed, begun.as_deref(), all.first().cloned()).await;
+    body.upcoming = upcoming.map(|all| all.into_iter().map(moment).collect());
     body.problems = Some(all.into_iter().take(PROBLEMS).map(|(_, problem)| problem).collect());
     Ok(body)
 }
@@ -150,7 +154,11 @@ async fn body(
     TriggerBody {
         document: trigger.document,
         zone: cron.map(|(_, cron)| cron.schedule.timezone().to_owned()),
-        next_at: cron.and_then(|(_, cron)| cron.schedule.next_after(now_ms)).map(moment),
+        upcoming: None,
+        next_at: cron
+            .filter(|(spec, _)| spec.paused != Some(true))
+            .and_then(|(_, cron)| cron.schedule.next_after(now_ms))
+            .map(moment),
         last_at: last_ms.map(moment),
         last_execution: begun.filter(|_| began_ms >= failed_ms).map(|id| id.to_string()),
         problem: failure.map(|(_, problem)| problem),

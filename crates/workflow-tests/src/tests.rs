@@ -26,7 +26,7 @@ fn judged_with(workflow: &str, test: &str) -> Vec<String> {
     let compiled = nova_model::compile(&document).unwrap_or_else(|problems| panic!("{problems}"));
     let test: Test = serde_saphyr::from_str(test).unwrap_or_else(|error| panic!("{error}"));
     let mut problems = unknown(&compiled, &test);
-    problems.extend(judge(&compiled, &test).1);
+    problems.extend(judge(&compiled, &test, None).1);
     problems
 }
 

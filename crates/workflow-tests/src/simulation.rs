@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use jiff::Timestamp;
@@ -33,6 +33,7 @@ const START_MS: u64 = 1_767_225_600_000;
 const MOST_ENTRIES: u64 = 1_000_000;
 /// Time limit of `http` where its node has none: the default of workers.
 const HTTP_TIMEOUT_MS: u64 = 30_000;
+const MOST_STORED_BYTES: usize = 128 << 20;
 const EXECUTION: ExecutionId = ExecutionId(1);
 
 /// How an execution ended.
@@ -58,6 +59,8 @@ struct Simulation<'a> {
     compiled: &'a Compiled,
     test: &'a Test,
     state: State,
+    deadline: Option<Instant>,
+    stored_bytes: usize,
     now: u64,
     index: u64,
     offset: u64,
@@ -77,13 +80,15 @@ struct Simulation<'a> {
 ///
 /// # Errors
 /// Why it cannot be run, or does not end.
-pub fn run(compiled: &Compiled, test: &Test) -> Result<Ended, String> {
+pub fn run(compiled: &Compiled, test: &Test, deadline: Option<Instant>) -> Result<Ended, String> {
     let compiled = &with_mocked_calls(compiled);
     let now = test.started_at.map_or(START_MS, |at| u64::try_from(at.as_millisecond()).unwrap_or(0));
     let mut run = Simulation {
         compiled,
         test,
         state: State::new(Config { shards: 1 }),
+        deadline,
+        stored_bytes: 0,
         now,
         index: 0,
         offset: 0,
@@ -176,7 +181,7 @@ impl Simulation<'_> {
     }
 
     fn namespace(&self) -> &str {
-        self.compiled.namespace.as_deref().unwrap_or(crate::args::DEFAULT_NAMESPACE)
+        self.compiled.namespace.as_deref().unwrap_or("default")
     }
 
     fn submit(&mut self) -> Result<(), String> {
@@ -200,8 +205,16 @@ impl Simulation<'_> {
         self.propose(vec![Command::Submit(submit)], Vec::new())
     }
 
+    fn check_limits(&self) -> Result<(), String> {
+        match self.deadline.is_some_and(|end| Instant::now() > end || self.stored_bytes > MOST_STORED_BYTES) {
+            true => Err("the test needs too much time or memory for a server; run it with `nova test`".into()),
+            false => Ok(()),
+        }
+    }
+
     fn run_until_end(&mut self) -> Result<(), String> {
         while self.index < MOST_ENTRIES {
+            self.check_limits()?;
             self.take_messages()?;
             if !self.ended.state.is_empty() {
                 return Ok(());
@@ -210,6 +223,7 @@ impl Simulation<'_> {
             if !requests.is_empty() {
                 let mut locals = Vec::with_capacity(requests.len());
                 for request in &requests {
+                    self.check_limits()?;
                     let outcome = requests::evaluate(self.compiled, request, &|payload| self.read(payload));
                     let outcome = self.keep_outcome(outcome);
                     locals.push(Local { execution: request.execution, token: request.token, outcome });
@@ -483,6 +497,7 @@ impl Simulation<'_> {
         }
         let key: Box<str> = self.stored.len().to_string().into();
         let size = json.len() as u64;
+        self.stored_bytes += json.len();
         self.stored.insert(key.clone(), json);
         Payload::Stored { store: "test".into(), key, size, hash: [0; 32] }
     }

@@ -1,0 +1,3 @@
+import { parse } from "./parse";
+
+self.onmessage = ({ data }: MessageEvent<string>) => postMessage(parse(data));

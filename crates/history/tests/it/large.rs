@@ -11,9 +11,9 @@ use super::*;
 fn rows(count: u32, id: &str) -> AssertSqlSafe<String> {
     AssertSqlSafe(format!(
         "WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < {count})
-        INSERT INTO executions SELECT 'default', {id}, 'w' || n % 50, CASE WHEN n % 101 = 0 THEN 'FAILED'
+        INSERT INTO executions SELECT 'default', {id}, 'w' || (n % 50), CASE WHEN n % 101 = 0 THEN 'FAILED'
           WHEN n % 1009 = 0 THEN 'RUNNING' ELSE 'COMPLETED' END, 1, n, n + 5, 'api', '{{}}', NULL, NULL, 4 FROM numbers;
-        INSERT INTO labels SELECT namespace, 'customer=' || started_at % {}, started_at, id FROM executions ORDER BY 2",
+        INSERT INTO labels SELECT namespace, 'customer=' || (started_at % {}), started_at, id FROM executions ORDER BY 2",
         count / 100
     ))
 }

@@ -16,6 +16,7 @@ use utoipa::ToSchema;
 use super::body;
 use crate::access::keys::now_ms;
 use crate::problem::Problem;
+use crate::state::Namespace;
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Editors must not take the processors from submissions.
@@ -67,7 +68,7 @@ fn evaluated(EvaluateBody { template, values }: &EvaluateBody) -> Result<Box<Raw
 /// Evaluate expressions with the given values.
 #[utoipa::path(post, path = "/api/v1/expressions/evaluate", tag = "console", request_body = EvaluateBody,
     responses((status = 200, body = EvaluatedBody), (status = 422, body = Problem)))]
-pub(crate) async fn evaluate(request: Bytes) -> Result<Json<EvaluatedBody>, Problem> {
+pub(crate) async fn evaluate(_: Namespace, request: Bytes) -> Result<Json<EvaluatedBody>, Problem> {
     let request: EvaluateBody = body::read(&request)?;
     if request.values.len() > 32 {
         return Err(Problem::invalid("values: at most 32 names"));
@@ -100,7 +101,7 @@ pub(crate) struct TestResult {
 /// Run a workflow with mocked tasks and skipped time, for at most three seconds. Nothing is stored.
 #[utoipa::path(post, path = "/api/v1/workflow-tests", tag = "console", operation_id = "testWorkflow", request_body = TestBody,
     responses((status = 200, body = TestResult), (status = 422, body = Problem)))]
-pub(crate) async fn test(request: Bytes) -> Result<Json<TestResult>, Problem> {
+pub(crate) async fn test(_: Namespace, request: Bytes) -> Result<Json<TestResult>, Problem> {
     let TestBody { source, mut test } = body::read(&request)?;
     test.entry("name").or_insert("".into());
     let test = serde_json::from_value(test.into())?;

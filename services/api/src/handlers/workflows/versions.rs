@@ -104,7 +104,7 @@ pub(crate) async fn source(
 
 /// Up to 100 versions, from `version` or the newest one downwards.
 #[utoipa::path(get, path = "/api/v1/workflows/{name}/versions", tag = "workflows", operation_id = "workflowVersions",
-    params(("name" = String, Path), ("version" = Option<u32>, Query)),
+    params(("name" = String, Path), ("version" = Option<u64>, Query, maximum = 4294967295_u32)),
     responses((status = 200, body = WorkflowList), (status = 404, body = Problem)))]
 pub(crate) async fn list(
     State(app): State<App>,

@@ -3,7 +3,7 @@
 #   build  a C toolchain and the headers of OpenSSL, for librdkafka and zstd
 #   kafka  also Java and Maven, for Kafka
 #   test   also strace for the tests of data syncs, valgrind for instruction counts, buf for the protobuf files, PostgreSQL, MariaDB, and the
-#          tools of the fault tests: iproute2, nftables, xfsprogs, libfaketime and tcpdump; also Chromium, QEMU and a guest
+#          tools of the fault tests: iproute2, nftables, xfsprogs, libfaketime and tcpdump; also Go, Chromium, QEMU and a guest
 #   package  help2man and the tools of dpkg
 #   deny   cargo-deny
 #   fuzz   cargo-fuzz
@@ -38,6 +38,7 @@ if [ "$need" = test ]; then
   want faketime faketime
   want tcpdump tcpdump
   want npm npm
+  want go golang-go
   want chromium chromium
   [ -d /usr/share/fonts/opentype/inter ] || missing+=(fonts-inter)
   [ -d /usr/lib/postgresql ] || missing+=(postgresql)

@@ -28,8 +28,9 @@ step "Python, dashboard and alerts"
   scripts/dashboard.py --check
   promtool test rules helm/tests/alerts.yaml
 )
-step "types and lints of the console"
+step "types and lints of the console and the SDKs"
 scripts/console.sh check
+scripts/sdks.sh check
 step "protobuf files"
 buf=${NOVA_CACHE:-.cache}/buf/node_modules/.bin/buf
 "$buf" lint proto
@@ -51,8 +52,10 @@ if ! RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/rustc.sh cargo test --tests "${build[@
   exit 1
 fi
 step "console, in a browser"
-RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/rustc.sh cargo build "${build[@]}" --example shop
+RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/rustc.sh cargo build "${build[@]}" --example shop --example probe
 scripts/console.sh test
+step "SDKs"
+scripts/sdks.sh test
 step "instruction counts"
 scripts/guard.sh
 step "done"

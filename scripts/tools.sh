@@ -35,7 +35,7 @@ use_prometheus() {
 }
 
 use_python() {
-  local wanted="ruff==0.14.0 mypy==1.18.2 PyYAML==6.0.2 jsonschema==4.25.1"
+  local wanted="ruff==0.14.0 mypy==1.18.2 PyYAML==6.0.2 jsonschema==4.25.1 pytest==8.4.2 pytest-timeout==2.4.0 urllib3==2.5.0"
   if [ "$(cat "$cache/python/installed" 2>/dev/null)" != "$wanted" ]; then
     python3 -m venv "$cache/python"
     # shellcheck disable=SC2086

@@ -119,7 +119,7 @@ export function StepDetails({ run, step, path, onSelect, children }: Props) {
           </ol>
         </figure>
       )}
-      {[step.type, step.fields.kind].includes("process") && <Log run={run} node={step.id} />}
+      {["process", "task"].includes(step.type) && <Log run={run} node={step.id} />}
     </>
   );
 }

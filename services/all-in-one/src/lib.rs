@@ -166,7 +166,10 @@ impl AllInOne {
                 scheduler.run(stop_scheduler).await;
             }
         });
+        let token_file = Some(options.data.join("gateway.token")).filter(|it| it.exists());
+        let has_gateway = token_file.is_some() || !options.api.auth.required;
         let worker = nova_worker::Config {
+            gateway: nova_worker::GatewaySettings { token_file: token_file.unwrap_or_default(), ..Default::default() },
             cluster: options.cluster.clone(),
             name: "dev".into(),
             slots: options.slots,
@@ -184,7 +187,9 @@ impl AllInOne {
             object_store: object_store.clone(),
             ..nova_worker::Config::default()
         };
-        let worker = tokio::spawn(Worker::new(worker, coordinators.clone(), Arc::clone(&bus))?.run(stop_worker));
+        let worker = Worker::new(worker, coordinators.clone(), Arc::clone(&bus))?;
+        let gateway = if has_gateway { worker.gateway(&stop_worker)? } else { Default::default() };
+        let worker = tokio::spawn(worker.run(stop_worker));
         let trigger = nova_trigger::Config {
             cluster: options.cluster.clone(),
             trace_ratio: options.trace_ratio,
@@ -205,7 +210,7 @@ impl AllInOne {
         };
         let api = Api::start(api, coordinators, Arc::clone(&bus), metrics, stop_api).await?;
         let address = api.address()?;
-        let api = tokio::spawn(api.run());
+        let api = tokio::spawn(api.with_routes(gateway).run());
         let parts = Parts { bus, coordinator, scheduler, worker, trigger, api, stops };
         Ok(Self { address, is_secure, coordinators: addresses, parts, stop, _lock: lock })
     }

@@ -108,6 +108,7 @@ pub struct Api {
     app: App,
     acceptor: Acceptor,
     metrics: MetricsPage,
+    others: Router,
     stop: CancellationToken,
 }
 
@@ -215,7 +216,13 @@ impl Api {
             config,
         });
         start_tasks(&app, keda, &stop)?;
-        Ok(Self { listener, acceptor, app, metrics, stop })
+        Ok(Self { listener, acceptor, app, metrics, others: Router::new(), stop })
+    }
+
+    /// Serves the routes of another service on the same port. They check their own credentials and limits.
+    #[must_use]
+    pub fn with_routes(self, others: Router) -> Self {
+        Self { others, ..self }
     }
 
     /// The address that the server listens on.
@@ -236,13 +243,13 @@ impl Api {
     }
 
     async fn work(self) -> Result<(), RunError> {
-        let Self { listener, acceptor, app, metrics, stop } = self;
+        let Self { listener, acceptor, app, metrics, others, stop } = self;
         let measured = Arc::new(Requests::default());
         let failed = |source| RunError::Listen { address: app.config.listen.clone(), source };
         let guard = Guard::new(&app.config.listen, listener.local_addr().map_err(failed)?, &app.config.hosts);
         let limit = app.config.max_body_bytes;
         let around = Middleware { app: Arc::clone(&app), limit, measured: Arc::clone(&measured), guard };
-        let router = router(Arc::clone(&app), metrics, Arc::new(around));
+        let router = router(Arc::clone(&app), metrics, Arc::new(around)).merge(others);
         let gate = Gate::new(router, Arc::clone(&app), measured);
         let limits = http::Limits {
             connections: app.config.max_connections,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use crate::GatewaySettings;
 use crate::session::VaultSettings;
 use nova_bus_kafka::BusSettings;
 use nova_service_kit::config::Checks;
@@ -60,6 +61,8 @@ pub struct Config {
     pub secrets_dir: Option<PathBuf>,
     /// Keys of the secrets that the cluster stores.
     pub encryption: EncryptionSettings,
+    /// The port at which programs take tasks of their own kinds.
+    pub gateway: GatewaySettings,
     /// HashiCorp Vault or OpenBao, from which secrets are read.
     pub vault: VaultSettings,
     /// File to which the start and the end of every attempt is written and synced, for verification in tests. If it is
@@ -98,6 +101,7 @@ impl Default for Config {
             llm_budget_usd: 0.0,
             secrets_dir: None,
             encryption: EncryptionSettings::default(),
+            gateway: GatewaySettings::default(),
             vault: VaultSettings::default(),
             ledger: None,
             object_store: String::new(),
@@ -123,6 +127,10 @@ impl Config {
         checks.check(self.http_timeout_ms > 0, "http_timeout_ms: must be above 0");
         checks.check((0.0..=1e6).contains(&self.http_rate), "http_rate: must be 0 to 1000000");
         checks.check((0.0..=1e9).contains(&self.llm_budget_usd), "llm_budget_usd: must be 0 to 1000000000");
+        checks.check(
+            !self.gateway.is_exposed(),
+            "gateway.token_file: required unless gateway.listen is a loopback address",
+        );
         checks.into_problems()
     }
 }

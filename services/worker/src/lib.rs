@@ -15,6 +15,7 @@ mod config;
 mod drain;
 mod feed;
 mod files;
+mod gateway;
 mod inbox;
 mod ledger;
 mod live;
@@ -31,4 +32,5 @@ mod spending;
 mod validity;
 
 pub use config::Config;
+pub use gateway::port::GatewaySettings;
 pub use session::{RunError, Worker};

@@ -55,7 +55,9 @@ impl Name {
         });
         let refusal = match asking.await {
             Ok(v1::RegisterResponse { result: Some(Answer::Registered(done)), ttl_ms }) => {
-                memory::save(&config.data, worker.cluster, done.session)?;
+                if worker.program.is_none() {
+                    memory::save(&config.data, worker.cluster, done.session)?;
+                }
                 *self = Self { last: done.session, own: true, told: false };
                 let ttl = Duration::from_millis(ttl_ms);
                 return Ok(Some(Session { worker: done.worker, session: done.session, inbox: done.inbox, ttl }));

@@ -27,10 +27,12 @@ use nova_plants::Plant;
 use nova_service_kit::KeysError;
 use nova_wire::ClusterId;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 use crate::config::Config;
 use crate::feed::Feed;
 use crate::files::StoredFiles;
+use crate::gateway::{port, program::Program};
 use crate::inbox::Inbox;
 use crate::ledger::Ledger;
 use crate::live::Live;
@@ -89,6 +91,9 @@ pub enum RunError {
     /// The settings of the mail server are invalid.
     #[error("{0}")]
     Email(String),
+    /// The gateway cannot be opened.
+    #[error("gateway: {0}")]
+    Gateway(String),
     /// The prices of language models cannot be read.
     #[error("llm_prices: {0}")]
     Prices(String),
@@ -107,6 +112,7 @@ pub enum RunError {
 }
 
 /// A worker.
+#[derive(Clone)]
 pub struct Worker {
     pub(crate) config: Config,
     bus: SharedBus,
@@ -119,7 +125,12 @@ pub struct Worker {
     pub(crate) ledger: Ledger,
     pub(crate) payloads: Payloads,
     pub(crate) boot: u64,
-    _lock: DirLock,
+    pub(crate) resolver: Arc<dyn Secrets>,
+    /// The sessions of the programs at its gateway.
+    pub(crate) programs: TaskTracker,
+    /// Set in the copy that stands for one of them.
+    pub(crate) program: Option<Arc<Program>>,
+    _lock: Arc<DirLock>,
 }
 
 /// What follows after a session.
@@ -215,7 +226,10 @@ impl Worker {
             boot: rand::random(),
             config,
             bus,
-            _lock: lock,
+            resolver: secrets,
+            programs: TaskTracker::new(),
+            program: None,
+            _lock: Arc::new(lock),
         })
     }
 
@@ -231,6 +245,7 @@ impl Worker {
 
     async fn serve(self, stop: CancellationToken) -> Result<(), RunError> {
         tokio::spawn(stop.clone().run_until_cancelled_owned(self.secrets.follow()));
+        let _port = port::listen(&self, &stop).await?;
         let mut name = Name::new(&self.memory);
         while !stop.is_cancelled() {
             match self.session(&mut name, &stop).await? {
@@ -242,10 +257,12 @@ impl Worker {
                 () = stop.cancelled() => {}
             }
         }
+        self.programs.close();
+        self.programs.wait().await;
         Ok(())
     }
 
-    async fn session(&self, name: &mut Name, stop: &CancellationToken) -> Result<Next, RunError> {
+    pub(crate) async fn session(&self, name: &mut Name, stop: &CancellationToken) -> Result<Next, RunError> {
         // The ends are read first, because an assignment may arrive as soon as the registration is applied.
         let ends = match self.inbox_ends().await {
             Ok(ends) => ends,
@@ -285,9 +302,13 @@ impl Worker {
         };
         let renewing = tokio::spawn(renewal.keep());
         let read = Arc::new(AtomicU64::new(from));
-        let lag = lag(Arc::clone(&self.bus), session.inbox, Arc::clone(&read));
-        tokio::spawn(validity.over().clone().run_until_cancelled_owned(lag));
         let live = Live { worker: self, session, results, inbox, read, validity };
+        if let Some(program) = &self.program {
+            let _ = program.validity.set(Arc::clone(&live.validity));
+            return live.run(&mut feed, renewing, stop).await;
+        }
+        let lag = lag(Arc::clone(&self.bus), session.inbox, Arc::clone(&live.read));
+        tokio::spawn(live.validity.over().clone().run_until_cancelled_owned(lag));
         let next = live.run(&mut feed, renewing, stop).await?;
         for gauge in [names::RUNNING, names::OLDEST, names::RESULTS_WAITING, names::LAG] {
             gauge!(gauge).set(0.0);

@@ -35,7 +35,7 @@ impl Log {
     }
 
     /// Adds a line without its line break.
-    pub(crate) fn line(&self, line: &[u8]) {
+    pub fn line(&self, line: &[u8]) {
         if let Some(sink) = &self.0 {
             let line = line.strip_suffix(b"\r").unwrap_or(line);
             sink(String::from_utf8_lossy(&line[..line.len().min(LINE)]).into_owned());

@@ -13,7 +13,8 @@ use super::{code, page, rows, section};
 use crate::rig::{nova, root, text};
 
 /// Tables in the configs of services, each with the heading of its fields.
-const TABLES: [(&str, &str); 10] = [
+const TABLES: [(&str, &str); 11] = [
+    ("gateway", "Gateway"),
     ("retention", "Retention"),
     ("scaling", "Scaling"),
     ("bus", "Bus"),
@@ -72,6 +73,7 @@ fn every_setting_is_in_the_page_with_its_default() {
     check::<nova_operator::Config>("Operator", "OPERATOR", "");
     check::<nova_api::RetentionSettings>("Retention", "API", "retention.");
     check::<nova_api::ScalingSettings>("Scaling", "API", "scaling.");
+    check::<nova_worker::GatewaySettings>("Gateway", "WORKER", "gateway.");
     check::<BusSettings>("Bus", "<SERVICE>", "bus.");
     check::<TraceSettings>("Traces", "<SERVICE>", "trace.");
     check::<TlsSettings>("TLS", "<SERVICE>", "tls.");

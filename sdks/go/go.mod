@@ -1,0 +1,3 @@
+module novaflow.dev/novaflow
+
+go 1.19

@@ -40,7 +40,7 @@ export const cache = new QueryClient({
 });
 
 /** Data that is read again every few seconds while the tab is visible, or with `every: 0` only after actions. */
-export function useData<T>(queryKey: unknown[], read: () => Answer<T>, { every = 10_000, enabled = true, keep = false } = {}) {
+export function useData<T>(queryKey: unknown[], read: () => Answer<T>, { every = 15_000, enabled = true, keep = false } = {}) {
   return useQuery({
     queryKey,
     queryFn: () => ok(read()),
@@ -63,7 +63,7 @@ export const useSource = (name?: string, version?: number) =>
 export const useWorkflows = () => useData(["workflows"], () => api.GET("/workflows"), { every: 0 });
 export const useIdentity = () => useData(["identity"], () => api.GET("/identity"), { every: 0 });
 export const usePools = (every?: number) => useData(["pools"], () => api.GET("/pools"), { every });
-export const usePauses = () => useData(["pauses"], () => api.GET("/pauses"), { every: 30_000 });
+export const usePauses = () => useData(["pauses"], () => api.GET("/pauses"), { every: 60_000 });
 export const useTriggers = (every?: number) => useData(["triggers"], () => api.GET("/triggers"), { every });
 
 /** For idempotency keys. `crypto.randomUUID` is missing on pages without HTTPS. */

@@ -19,7 +19,7 @@ export function useExecution(id: string) {
   const run = useRun(id);
   // Only this request notices that it is unknown, rejected or deleted.
   const read = () => api.GET("/executions/{id}/explain", byId(id));
-  const { data, error } = useData(["exists", id], read, { every: 30_000 });
+  const { data, error } = useData(["exists", id], read, { every: run.accepted ? 60_000 : 5_000 });
   const source = useSource(run.accepted?.workflow ?? undefined, run.accepted?.version ?? undefined).data;
   const graph = useMemo(() => source && graphOf(source.document), [source]);
   const gone = statusOf(error) === 404 ? new Error(t("This execution does not exist, or was deleted.")) : error;
@@ -154,7 +154,7 @@ export default function Execution({ id }: { id: string }) {
         {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
         <section className="panel" tabIndex={0} aria-label={t("Details")}>
           {step ? (
-            <StepDetails run={run} step={step} path={path} onSelect={select}>
+            <StepDetails key={step.key} run={run} step={step} path={path} onSelect={select}>
               {ended && <Rerun run={run} from={lineageOf(step).at(-1)?.id} />}
               <button type="button" onClick={() => select("")}>
                 {t("Show the whole execution")}

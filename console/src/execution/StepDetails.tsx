@@ -1,5 +1,5 @@
 import { useQuery } from "@tanstack/react-query";
-import type { ReactNode } from "react";
+import { type ReactNode, useEffect, useEffectEvent, useState } from "react";
 import { api, cache, ok, type Schema, useData } from "../api/client";
 import { duration, t, time } from "../i18n";
 import { ExecutionLink, Select, State, stateName } from "../ui/parts";
@@ -38,10 +38,21 @@ export function Failure({ error }: { error: Schema["ErrorBody"] }) {
   );
 }
 
+/** Changes one to two seconds after each event, when the scheduler has acted on it, and at most once a second. */
+function useNews(run: Run): number {
+  const [numbers, setNumbers] = useState({ seen: 0, shown: 0 });
+  const advance = useEffectEvent(() => numbers.shown === run.number || setNumbers({ seen: run.number, shown: numbers.seen }));
+  useEffect(() => {
+    const timer = setInterval(advance, 1_000);
+    return () => clearInterval(timer);
+  }, []);
+  return numbers.shown;
+}
+
 export function useFindings(run: Run, node?: string) {
   const enabled = !!run.accepted && !run.ended;
   const read = () => api.GET("/executions/{id}/explain", { params: { path: { id: run.id }, query: { node } } });
-  const { data } = useData(["explain", run.id, run.state, node], read, { every: 5_000, enabled });
+  const { data } = useData(["explain", run.id, node, useNews(run)], read, { every: node ? 5_000 : 60_000, enabled, keep: true });
   // An event that is newer than the answer takes precedence.
   return enabled ? (data?.findings ?? []).filter((it) => !visitAt(run, it.node)?.until) : [];
 }

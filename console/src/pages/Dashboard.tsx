@@ -7,7 +7,7 @@ import { visible } from "../ui/Value";
 type Usage = Schema["UsageBody"];
 
 const MINUTE = 60_000;
-const every = MINUTE / 2;
+const every = MINUTE;
 const hourAgo = () => (Math.floor(Date.now() / MINUTE) - 59) * MINUTE;
 const useUsage = (query: { step?: "minute"; total?: boolean }) => {
   const { data, ...rest } = useData(

@@ -82,10 +82,10 @@ timed("from a request to the screen", async () => {
 });
 
 timed.for(["", "executions", "executions/ID"])("1,000 visible tabs at /%s", async (path) => {
-  const [id, seconds, requests] = [await rig.run("watched", signals(1)), 30, [] as string[]];
+  const [id, seconds, requests] = [await rig.run("watched", signals(1)), 60, [] as string[]];
   // One real tab shows what is requested in that time. A thousand sockets then repeat it.
   const page = await rig.open(path.replace("ID", id));
-  await page.waitForLoadState("networkidle");
+  await setTimeout(5000);
   page.on("request", (it) => requests.push(it.url()));
   await setTimeout(1000 * seconds);
   await page.close();
@@ -97,6 +97,7 @@ timed.for(["", "executions", "executions/ID"])("1,000 visible tabs at /%s", asyn
   };
   const [sockets, watch] = [[] as Socket[], Buffer.from(JSON.stringify({ type: "watch", execution: id, after: 0 }))];
   while (sockets.length < 1000) sockets.push((await once(get(`${rig.url}/api/v1/socket`, { headers }), "upgrade"))[1].resume());
+  const pongs = setInterval(() => sockets.map((it) => it.write(Buffer.from([0x8a, 0x80, 0, 0, 0, 0]))), 20_000);
   const ticks = () =>
     readFileSync(`/proc/${rig.server?.pid}/stat`, "utf8")
       .split(" ")
@@ -111,6 +112,7 @@ timed.for(["", "executions", "executions/ID"])("1,000 visible tabs at /%s", asyn
     }),
   );
   atMost(`% of a core for all of nova dev, with ${requests.length} requests per tab`, (ticks() - before) / seconds, 10);
+  clearInterval(pongs);
   expect(sockets.filter((it) => it.closed)).toEqual([]);
   for (const socket of sockets) socket.destroy();
 });

@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import axe from "axe-core";
 import { chromium, type Page } from "playwright-core";
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, test, vi } from "vitest";
 import { button, CHROMIUM, field, link, NOVA, node, Rig, ROOT, sees } from "./rig";
 
 const rig = new Rig();
@@ -35,6 +35,7 @@ beforeAll(async () => {
   await rig.run("refund", { do: [{ id: "ask", name: "Refund of order A-7", type: "approval", timeout: "2d" }] });
   await rig.api("/triggers", { id: "every-morning", workflow: "hello", type: "cron", schedule: "30 7 * * *", input: { name: "world" } });
   await rig.api("/secrets", { name: "shop-token", value: "only an example" });
+  await vi.waitFor(async () => expect((await rig.api("/executions")).executions).toHaveLength(4), 45_000);
 });
 
 const after = (name: string, text: string) => (page: Page) =>

@@ -39,9 +39,11 @@ fn shop(count: usize) -> Router {
         .layer(DefaultBodyLimit::disable())
 }
 
+/// Number of objects, without the texts of workflows.
 fn stored(dir: &Path) -> usize {
     let files = |folder: &Path| {
-        std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path()).collect::<Vec<_>>()
+        let all = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
+        all.filter(|it| !it.ends_with("sources")).collect::<Vec<_>>()
     };
     let executions = files(&dir.join("data/payloads")).into_iter().flat_map(|namespace| files(&namespace));
     executions.flat_map(|execution| files(&execution)).count()

@@ -57,57 +57,59 @@ impl Live<'_> {
                 measure_at = Instant::now() + MEASURE_EVERY;
             }
             tokio::select! {
-                            biased;
-                            ended = &mut renewing => {
-                                tracing::warn!(session = self.session.session, ?ended, "the session ended");
-                                break Ok(Next::Again);
-                            }
-                            () = stop.cancelled(), if drain.is_none() => {
-                                let limit = Duration::from_millis(self.worker.config.drain_ms);
-                                let (coordinators, results) = (self.worker.coordinators.clone(), Arc::clone(&self.results));
-                                drain = Some(Drain::begin(coordinators, self.session, results, Arc::clone(&self.read), limit));
-            if is_own { running.hand_over(); }
-                            }
-                            step = step(&mut drain) => match step {
-                                Step::Leave => break Ok(Next::Stop),
-                                Step::StopAll => running.give_up_all(),
-                                Step::GiveUp => {
-                                    tracing::warn!(session = self.session.session, "exits without closing the session");
-                                    break Ok(Next::Stop);
-                                }
-                            },
-                            Some(finished) = done.recv() => {
-                                let said = running.ended(finished);
-                                // The leader does not know yet that the session has lapsed, and would give it the next attempt too.
+                biased;
+                ended = &mut renewing => {
+                    tracing::warn!(session = self.session.session, ?ended, "the session ended");
+                    break Ok(Next::Again);
+                }
+                () = stop.cancelled(), if drain.is_none() => {
+                    let limit = Duration::from_millis(self.worker.config.drain_ms);
+                    let (coordinators, results) = (self.worker.coordinators.clone(), Arc::clone(&self.results));
+                    drain = Some(Drain::begin(coordinators, self.session, results, Arc::clone(&self.read), limit));
+                    if is_own {
+                        running.hand_over();
+                    }
+                }
+                step = step(&mut drain) => match step {
+                    Step::Leave => break Ok(Next::Stop),
+                    Step::StopAll => running.give_up_all(),
+                    Step::GiveUp => {
+                        tracing::warn!(session = self.session.session, "exits without closing the session");
+                        break Ok(Next::Stop);
+                    }
+                },
+                Some(finished) = done.recv() => {
+                    let said = running.ended(finished);
+                    // The leader does not know yet that the session has lapsed, and would give it the next attempt too.
                     if self.validity.is_alive() {
                         self.results.report(said.shard, said.token, said.kind);
                     }
+                }
+                token = running.stuck() => break Err(RunError::Stuck { token }),
+                records = feed.next() => match records {
+                    Ok(records) => {
+                        for record in &records {
+                            self.read.store(record.offset + 1, Ordering::Relaxed);
+                            let (shard, highest, incoming) = self.inbox.read(record);
+                            for message in incoming {
+                                self.take(message, &mut running);
                             }
-                            token = running.stuck() => break Err(RunError::Stuck { token }),
-                            records = feed.next() => match records {
-                                Ok(records) => {
-                                    for record in &records {
-                                        self.read.store(record.offset + 1, Ordering::Relaxed);
-                                        let (shard, highest, incoming) = self.inbox.read(record);
-                                        for message in incoming {
-                                            self.take(message, &mut running);
-                                        }
-                                        if highest > 0 {
-                                            self.inbox.seen.lock().insert(shard, highest);
-                                        }
-                                    }
-                                    match &drain {
-                                        Some(drain) if drain.is_over() => running.give_up_all(),
-                                        Some(_) if is_own => running.hand_over(),
-             _ => {}
-                                    }
-                                }
-                                Err(error) => {
-                                    tracing::error!(%error, "the inbox cannot be read any further; the session ends");
-                                    break Ok(Next::Again);
-                                }
-                            },
+                            if highest > 0 {
+                                self.inbox.seen.lock().insert(shard, highest);
+                            }
                         }
+                        match &drain {
+                            Some(drain) if drain.is_over() => running.give_up_all(),
+                            Some(_) if is_own => running.hand_over(),
+                            _ => {}
+                        }
+                    }
+                    Err(error) => {
+                        tracing::error!(%error, "the inbox cannot be read any further; the session ends");
+                        break Ok(Next::Again);
+                    }
+                },
+            }
         };
         renewing.abort();
         self.validity.end();
